@@ -4,6 +4,7 @@
 //! another eccfg has acted by then, the run is *overtaken*, and the caller starts a new one.
 
 mod actions;
+mod conclude;
 mod probe;
 mod recovery;
 mod reserve;
@@ -15,9 +16,9 @@ use std::path::PathBuf;
 
 use ecconfigd_api::{Assignment, AssignmentKind, NodeFailure, NodeHealth, ReleaseId};
 use ecconfigd_base::message::Message;
-use ecconfigd_client::{Remote, combine_small_packs};
+use ecconfigd_client::Remote;
 use ecconfigd_fleet::agent::{
-    ActionResult, AgentAction, AgentMemory, AgentOutcome, AgentRequest, AgentRun, NodeFiles,
+    ActionResult, AgentAction, AgentMemory, AgentRequest, AgentRun, NodeFiles,
 };
 use ecconfigd_fleet::probe::ProbeBaseline;
 use ecconfigd_fleet::traffic::TrafficDemand;
@@ -33,10 +34,8 @@ use super::state::AgentState;
 use super::update::{OlderRevision, Update, UpdateResult};
 use crate::mail_server::check::TreeCheck;
 use crate::mail_server::confirm::MailServer;
-use crate::mail_server::reload::ReloadError;
 use crate::mail_server::restart::RestartWarning;
-use crate::mail_server::traffic::MailCounters;
-use crate::mail_server::{duravip, loaded, reload, restart};
+use crate::mail_server::{loaded, reload, restart};
 use crate::report::report_status;
 use crate::{AgentEvent, Error};
 
@@ -510,99 +509,6 @@ impl Execution<'_> {
         )
     }
 
-    /// Ends a run that has no action left: runs the hook, stores the result, and cleans up.
-    fn conclude(&mut self, outcome: AgentOutcome) -> Result<RunEnd, Error> {
-        recovery::prepare_standby(self);
-        recovery::record_working_edits(self);
-        recovery::update_health_monitoring(self);
-        let context = self.update.context;
-        // A health check alone neither retries nor resolves what the last update has left.
-        let is_update =
-            self.remote.is_some() || self.events.has_acted || outcome != AgentOutcome::Offline;
-        let mut result = self.result_of(outcome);
-        self.show_outcome(outcome);
-        retry_announcement(self);
-
-        if is_update && self.is_hook_due() {
-            // Stored first, so that a crash in the hook repeats the hook and not the update.
-            self.store()?;
-            if let Err(error) = run_hook(self) {
-                // A release that has failed is the more important error.
-                if self.events.failed.is_some() {
-                    context.emit(AgentEvent::HookFailed(&error));
-                } else {
-                    result = Err(error);
-                }
-            }
-            self.events.has_acted = true;
-        }
-
-        if is_update {
-            record_failure(&mut self.state, result.as_ref().err());
-        }
-        match self.store() {
-            Ok(StoreOutcome::Stored) => {}
-            Ok(StoreOutcome::Overtaken) => return Ok(RunEnd::Overtaken),
-            Err(error) if self.events.has_acted && self.commands.mail_server.is_some() => {
-                result = result.and(Err(error))
-            }
-            Err(error) => tracing::debug!("{error}"),
-        }
-        if let Err(error @ Error::Rejected { is_repeat: false, .. }) = &result {
-            context.emit(AgentEvent::Rejected(error));
-        }
-
-        attribute_traffic(self);
-        self.record_restart_needed(RestartWarning::Show);
-        secrets::prune_secrets(self);
-        if self.events.has_acted {
-            combine_packs(self.working_copy);
-        }
-
-        Ok(RunEnd::Finished(match result {
-            Err(Error::Refused(_)) if self.events.is_postponed => UpdateResult::Postponed,
-            Err(error) => return Err(error),
-            Ok(()) if self.events.has_acted => UpdateResult::Updated,
-            Ok(()) => UpdateResult::UpToDate,
-        }))
-    }
-
-    /// The most important error of the run.
-    fn result_of(&mut self, outcome: AgentOutcome) -> Result<(), Error> {
-        let failures = &self.state.memory.failures;
-        let failed = self
-            .events
-            .failed
-            .filter(|release| failures.iter().any(|failed| failed.release == *release));
-        let is_blocked = matches!(outcome, AgentOutcome::Blocked(_));
-        let obstacle = self.events.obstacle.take().filter(|_| is_blocked);
-        let reload_failure = self.events.reload_failure.take();
-
-        if let Some(release) = failed {
-            let context = self.update.context;
-            if let Some(failure) = &reload_failure {
-                context.emit(AgentEvent::RevertReloadFailed(failure));
-            }
-            if let Some(error) = &obstacle {
-                context.emit(AgentEvent::Failed(error));
-            }
-            return Err(self.rejection(release, FailedIn::ThisRun));
-        }
-        if let Some(error) = obstacle {
-            return Err(error);
-        }
-        if let AgentOutcome::Deferred(release) = outcome {
-            return Err(Error::Deferred(IncomingRevisions::describe(&self.incoming(release))));
-        }
-        if let Some(failure) = reload_failure {
-            return Err(ReloadError::Reload(failure).into());
-        }
-        if let AgentOutcome::Failed(release) = outcome {
-            return Err(self.rejection(release, FailedIn::EarlierRun));
-        }
-        self.events.take_secret_failure(self.current).map_or(Ok(()), Err)
-    }
-
     /// The error for a failed release. For a failure in an earlier run, only the stored, shortened output is left.
     fn rejection(&self, release: ReleaseId, failed_in: FailedIn) -> Error {
         let is_repeat = failed_in == FailedIn::EarlierRun;
@@ -611,34 +517,6 @@ impl Execution<'_> {
         let mut rejection = UpdateRejection::new(cause.unwrap_or(&unknown), self.incoming(release));
         rejection.is_reverted = self.current != release;
         Error::Rejected { rejection: Box::new(rejection), is_repeat }
-    }
-
-    /// Shows the closing messages of a run: the node's revisions, a stopped rollout that holds it back, and a
-    /// one-time warning if it has no reload command.
-    fn show_outcome(&mut self, outcome: AgentOutcome) {
-        let context = self.update.context;
-        // An automatic update stays silent, because the timer would print this every minute.
-        if matches!(outcome, AgentOutcome::Current | AgentOutcome::Ahead)
-            && !self.update.mode.is_automatic
-            && !self.events.has_shown_revisions
-        {
-            self.show_revisions();
-        }
-        let subcluster = &self.working_copy.own_checkout().subcluster;
-        // A node that has just reverted has already said why.
-        let is_idle = !self.events.has_acted && !self.update.mode.is_automatic;
-        if is_idle && self.response.assignment.is_stopped {
-            context.emit(AgentEvent::HeldBack { subcluster });
-        }
-        if self.commands.mail_server.is_some() {
-            self.state.warned_of_no_reload = false;
-        } else if self.update.reloads()
-            && self.state.memory.reload_pending
-            && !self.state.warned_of_no_reload
-        {
-            self.state.warned_of_no_reload = true;
-            reload::warn_of_missing_command(context);
-        }
     }
 
     /// Shows which revisions are checked out, unless a release has failed in this run.
@@ -650,30 +528,12 @@ impl Execution<'_> {
         }
     }
 
-    /// Whether to run `ECCFG_HOOK` now. The hook follows the reload, and must not see a local commit that waits for
-    /// its wave.
-    fn is_hook_due(&self) -> bool {
-        let memory = &self.state.memory;
-        !self.state.hook_paths.is_empty()
-            && (!memory.reload_pending || self.commands.mail_server.is_none())
-            && memory.installed == Some(self.current)
-    }
-
     /// Records whether the last change of the files needs a restart. Delayed, so that it does not delay the reload.
     fn record_restart_needed(&mut self, warning: RestartWarning) {
         if let Some(change) = self.events.change.take() {
             restart::record(self.update.context, self.working_copy, &change, warning);
         }
     }
-}
-
-/// Passes the changed paths to `ECCFG_HOOK`, if that is set. After a failure, they stay queued for the next run.
-fn run_hook(run: &mut Execution<'_>) -> Result<(), Error> {
-    if let Some(line) = &run.commands.hook {
-        reload::run_hook(run.update.context, line, &run.state.hook_paths)?;
-    }
-    run.state.hook_paths.clear();
-    Ok(())
 }
 
 /// Whether the working copy must be locked before `action` is carried out.
@@ -717,43 +577,6 @@ fn explain_interrupted_trial(run: &mut Execution<'_>) {
 fn newly_failed(memory: &AgentMemory, before: &AgentMemory) -> Option<ReleaseId> {
     let last = memory.failures.last()?;
     if before.failures.contains(last) { None } else { Some(last.release) }
-}
-
-/// Repeats a DuraVIP announcement that is still due after a reload.
-fn retry_announcement(run: &Execution<'_>) {
-    let context = run.update.context;
-    let memory = &run.state.memory;
-    let is_running = run.commands.mail_server.is_some()
-        && !memory.reload_pending
-        && memory.health == NodeHealth::Healthy;
-    // The load has already reported the failure, and the node's report keeps showing it.
-    if is_running
-        && duravip::is_due(context)
-        && let Err(failure) = duravip::announce(context)
-    {
-        tracing::debug!("cannot announce the view to DuraVIP: {}", failure.cause());
-    }
-}
-
-/// Records in the traffic history which release the mail server runs.
-fn attribute_traffic(run: &Execution<'_>) {
-    if let Some(loaded) = run.state.memory.installed
-        && run.is_node
-        && !run.state.memory.reload_pending
-        && let Some(counters) = MailCounters::of(run.update.context)
-    {
-        let stable = run.state.has_rollouts.then(|| run.response.assignment.stable.id());
-        counters.follow_release(loaded, stable);
-    }
-}
-
-/// Combines the small packs of each repository. Fetches add packs, and libgit2 gets slower with each one.
-fn combine_packs(working_copy: &WorkingCopy) {
-    for checkout in &working_copy.checkouts {
-        if let Err(error) = combine_small_packs(&checkout.repository) {
-            tracing::debug!("cannot combine the packs of {}: {error}", checkout.subcluster);
-        }
-    }
 }
 
 /// The error for a revision or an assignment that is older than the node's.
