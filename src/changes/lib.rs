@@ -23,7 +23,6 @@ mod overrides;
 pub mod prepare;
 pub mod proposals;
 mod push_rules;
-mod secret_copies;
 pub mod secrets;
 mod settings;
 mod store;
@@ -41,7 +40,6 @@ pub use push_rules::{
     authorize_creation, entry_rejection_reason, is_ordinary_ref, is_signed_payload_stored,
     measure_running, targets_live_config, validate_push,
 };
-pub use secret_copies::{PossibleCopies, check_existing_links};
 pub use settings::{
     active_settings, has_later_freeze, is_settings_only, may_change_rules, settings_on_disk,
 };

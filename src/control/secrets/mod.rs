@@ -10,11 +10,13 @@ use ecconfigd_api::{
 };
 use ecconfigd_base::message::Message;
 use ecconfigd_base::print::printable;
+use ecconfigd_changes::active_settings;
 use ecconfigd_changes::prepare::OverlaidSecrets;
 use ecconfigd_changes::proposals::Review;
 use ecconfigd_changes::secrets;
-use ecconfigd_changes::secrets::{LiveSecret, RevisionSecrets, SubclusterKeys};
-use ecconfigd_changes::{PossibleCopies, active_settings, check_existing_links};
+use ecconfigd_changes::secrets::{
+    LiveSecret, PossibleCopies, RevisionSecrets, SubclusterKeys, check_existing_links,
+};
 use ecconfigd_git::diff::Diff;
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_momentum::GLOBAL;

@@ -18,10 +18,10 @@ use ecconfigd_repository::{Quarantine, Store, Subcluster};
 use ecconfigd_secrets::{CiphertextId, MAX_CIPHERTEXT_BYTES};
 use git2::{ErrorClass, ObjectType, Oid, Repository, Tree, TreeEntry};
 
-use crate::secrets::{
-    ChangeWalker, Error, PushedStep, StepScope, VisitedFile, is_link, is_tree, pushed_steps,
-    quoted, rejection, visit_pushed, with_pushed_objects, with_repository,
+use super::walk::{
+    ChangeWalker, PushedStep, StepScope, VisitedFile, is_link, is_tree, pushed_steps, visit_pushed,
 };
+use super::{Error, quoted, rejection, with_pushed_objects, with_repository};
 
 const COPY_HINT: &str = "if you have the contents, run `eccfg secret add --from SOURCE FILE`";
 

@@ -3,6 +3,10 @@
 //! Invariant: plaintext leaves this module only through [`read`], and only for a commit that is or was a revision.
 //! Validation gets only a [`KeyFileSummary`], which holds what is public about a key or a certificate.
 
+mod copies;
+mod push;
+mod walk;
+
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::path::Path;
 
@@ -11,28 +15,22 @@ use ecconfigd_base::message::Message;
 use ecconfigd_base::print::printable;
 use ecconfigd_base::secret_path;
 use ecconfigd_git::diff::SecretChange;
-use ecconfigd_git::protocol::{Id, RefCommand};
-use ecconfigd_momentum::{
-    GLOBAL, MAX_DEPTH, checkout_obstacle, is_subversion_metadata, path_obstacle, peers,
-};
+use ecconfigd_git::protocol::Id;
+use ecconfigd_momentum::path_obstacle;
 use ecconfigd_policy::approval::PROPOSALS;
 use ecconfigd_policy::proposal::PatchEntry;
-use ecconfigd_repository::tree_walk::differing_entries;
 use ecconfigd_repository::{
-    BOOT, Error as RepositoryError, Quarantine, RefValue, Subcluster, entries_between,
+    Error as RepositoryError, Quarantine, RefValue, Subcluster, entries_between,
 };
 use ecconfigd_secrets::{MAX_CIPHERTEXT_BYTES, Recipient, SecretError, SecretKey};
-use ecconfigd_settings::SETTINGS_NAME;
 use ecconfigd_validation::KeyFileSummary;
-use git2::{FileMode, ObjectType, Oid, Repository, Tree, TreeEntry};
+use git2::{Oid, Repository, Tree, TreeEntry};
 
+pub use self::copies::{PossibleCopies, check_existing_links};
+pub use self::push::check_push;
+use self::walk::{ChangeWalker, is_tree};
 use crate::proposals::base_of;
-use crate::targets_live_config;
 
-/// Maximum number of different secrets that one push may add or change.
-const MAX_SECRETS: usize = 50_000;
-/// Maximum number of changed files and directories that are examined in all revisions of one push.
-const MAX_ENTRIES: usize = 5_000_000;
 /// [`read`] stops when it has this many bytes of plaintext.
 const MAX_READ_BYTES: usize = 2 << 20;
 /// Maximum size of the ciphertexts that [`reencrypt`] returns, in bytes.
@@ -61,7 +59,7 @@ impl From<git2::Error> for Error {
 }
 
 /// Like [`Subcluster::read`], which must see the repository's errors to detect corruption.
-pub(crate) fn with_repository<T>(
+fn with_repository<T>(
     subcluster: &Subcluster,
     work: impl FnOnce(&Repository) -> Result<T, Error>,
 ) -> Result<T, Error> {
@@ -72,7 +70,7 @@ pub(crate) fn with_repository<T>(
 }
 
 /// Like [`with_repository`], including the objects of a push.
-pub(crate) fn with_pushed_objects<T>(
+fn with_pushed_objects<T>(
     subcluster: &Subcluster,
     quarantine: Option<&Quarantine>,
     work: impl FnOnce(&Repository) -> Result<T, Error>,
@@ -150,13 +148,12 @@ impl SubclusterKeys {
 type Decrypted<'k> = Result<(&'k str, Vec<u8>), SecretError>;
 
 const ENCRYPT_HINT: &str = "to encrypt a file for this subcluster, run `eccfg secret add FILE`";
-const RENAME_HINT: &str = "rename or remove the file, then commit again";
 
-pub(crate) fn quoted(path: &str) -> String {
+fn quoted(path: &str) -> String {
     format!("\"{}\"", printable(path.as_bytes()))
 }
 
-pub(crate) fn rejection(code: ErrorCode, path: &str, reason: &str, hint: &str) -> Error {
+fn rejection(code: ErrorCode, path: &str, reason: &str, hint: &str) -> Error {
     Error::Invalid(
         Problem::new(code, Message::new(format!("{} {reason}", quoted(path))).hint(hint)).into(),
     )
@@ -164,157 +161,6 @@ pub(crate) fn rejection(code: ErrorCode, path: &str, reason: &str, hint: &str) -
 
 fn invalid(path: &str, reason: &str, hint: &str) -> Error {
     rejection(ErrorCode::InvalidSecret, path, reason, hint)
-}
-
-/// Checks the secrets that an authorized push adds to `boot` or to a proposal, and returns the recipients of the keys
-/// that they need. Without a key, existing `*.age` files are ordinary files, but none may be added. Blocks.
-///
-/// # Errors
-/// [`Error::Invalid`] with the name of the first invalid file.
-pub fn check_push(
-    subcluster: &Subcluster,
-    quarantine: Option<&Quarantine>,
-    commands: &[RefCommand],
-    keys: &SubclusterKeys,
-) -> Result<BTreeSet<String>, Error> {
-    let scope = if keys.is_empty() { StepScope::NetChange } else { StepScope::EachRevision };
-    with_pushed_objects(subcluster, quarantine, |repository| {
-        let mut checked = HashSet::new();
-        let mut needed = BTreeSet::new();
-        let mut check_file = |file: &VisitedFile<'_>| {
-            if keys.is_empty() {
-                return check_without_key(subcluster, file);
-            }
-            check_names(subcluster.name().as_str(), file)?;
-            if !file.is_secret() || !checked.insert(file.entry.id()) {
-                return Ok(());
-            }
-            if checked.len() > MAX_SECRETS {
-                let reason = format!("exceeds the limit of {MAX_SECRETS} changed secrets per push");
-                return Err(invalid(file.path, &reason, "commit fewer secrets at a time"));
-            }
-            let decrypted = keys.decrypt(repository, file.entry.id())?;
-            let (key, _) = decrypted.map_err(|error| keys.failure(subcluster, file.path, error))?;
-            needed.insert(key.to_owned());
-            Ok(())
-        };
-        visit_pushed(subcluster, repository, commands, scope, &mut check_file)?;
-        Ok(needed)
-    })
-}
-
-/// Which commits of a push to `boot` are compared.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum StepScope {
-    NetChange,
-    /// Also the intermediate revisions, because [`read`] decrypts the secrets of any revision.
-    EachRevision,
-}
-
-/// Two commits to compare.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) struct PushedStep {
-    /// Zero for the empty tree.
-    pub(crate) old: Oid,
-    pub(crate) new: Oid,
-}
-
-/// Visits the files that a push changes on `boot` or in a proposal.
-pub(crate) fn visit_pushed(
-    subcluster: &Subcluster,
-    repository: &Repository,
-    commands: &[RefCommand],
-    scope: StepScope,
-    visit: &mut Visitor<'_>,
-) -> Result<(), Error> {
-    let mut walk = ChangeWalker::new(repository);
-    let steps = pushed_steps(subcluster, repository, commands, scope)?;
-    steps.into_iter().try_for_each(|step| walk.between(step.old, step.new, visit))
-}
-
-/// What [`visit_pushed`] compares.
-pub(crate) fn pushed_steps(
-    subcluster: &Subcluster,
-    repository: &Repository,
-    commands: &[RefCommand],
-    scope: StepScope,
-) -> Result<Vec<PushedStep>, Error> {
-    let mut steps = Vec::new();
-    for command in commands.iter().filter(|command| targets_live_config(command)) {
-        let old = Oid::from(command.old);
-        let tip = Oid::from(command.new);
-        if command.name != BOOT {
-            let base = base_of(subcluster, repository, &subcluster.snapshot(), tip)?;
-            steps.push(PushedStep { old: base, new: tip });
-            continue;
-        }
-        // A merge can bring back the files of an older revision, so the net change is checked too.
-        let net_change = PushedStep { old, new: tip };
-        steps.push(net_change);
-        if scope == StepScope::NetChange {
-            continue;
-        }
-
-        let mut next = Some(tip);
-        let is_new = |id: &Oid| *id != old && subcluster.revision_number(*id).is_none();
-        while let Some(commit) = next.filter(is_new) {
-            next = repository.find_commit(commit)?.parent_ids().next();
-            let step = PushedStep { old: next.unwrap_or(Oid::ZERO_SHA1), new: commit };
-            if step != net_change {
-                steps.push(step);
-            }
-        }
-    }
-    Ok(steps)
-}
-
-fn check_without_key(subcluster: &Subcluster, file: &VisitedFile<'_>) -> Result<(), Error> {
-    if !file.is_secret() || !file.is_added {
-        return Ok(());
-    }
-    let reason = format!("is named like a secret, but subcluster {} has no key", subcluster.name());
-    let hint = "to create a key and encrypt a file, run `eccfg secret add FILE`";
-    Err(rejection(ErrorCode::NoSecretKey, file.path, &reason, hint))
-}
-
-/// Checks that a node can write the plaintext of a secret, and that no other file takes its place.
-fn check_names(subcluster: &str, file: &VisitedFile<'_>) -> Result<(), Error> {
-    let path = file.path;
-    let name = file.entry.name_bytes();
-    let both = |plain: &str| {
-        let reason = format!("and {} cannot both exist", quoted(plain));
-        let hint = "remove one of them from the commit; nodes write a secret without `.age`";
-        Err(invalid(&format!("{plain}{}", secret_path::SUFFIX), &reason, hint))
-    };
-    let encrypted = file.siblings.get_name_bytes(&secret_path::encrypted(name));
-    if encrypted.is_some_and(|entry| !is_tree(&entry)) {
-        return both(path);
-    }
-    let Some(plain_name) = secret_path::decrypted(name).filter(|_| file.is_secret()) else {
-        return Ok(());
-    };
-    let plain = &path[..path.len() - secret_path::SUFFIX.len()];
-    if file.siblings.get_name_bytes(plain_name).is_some() {
-        return both(plain);
-    }
-    if is_link(file.entry) {
-        return Err(invalid(path, "is a symbolic link, but is named like a secret", RENAME_HINT));
-    }
-
-    let reason = if secret_path::decrypted(plain_name).is_some() {
-        Some("is itself named like a secret")
-    } else if subcluster == GLOBAL && (plain == SETTINGS_NAME || peers::FILES.contains(&plain)) {
-        Some("must be readable by the servers")
-    } else if [&b".gitignore"[..], b".gitattributes"].contains(&plain_name) {
-        Some("must be readable by git")
-    } else if is_subversion_metadata(plain.as_bytes()) {
-        Some("is Subversion metadata")
-    } else {
-        checkout_obstacle(subcluster, plain.as_bytes(), None)
-    };
-    reason.map_or(Ok(()), |reason| {
-        Err(invalid(path, &format!("cannot be a secret: {} {reason}", quoted(plain)), RENAME_HINT))
-    })
 }
 
 /// Describes a commit that is or was a revision. A merge can take the number away from the commit of a release.
@@ -646,95 +492,4 @@ fn not_a_revision(subcluster: &Subcluster, commit: Id) -> Error {
     Error::Repository(RepositoryError::NotFound(
         format!("commit {commit} is not a revision of subcluster {}", subcluster.name()).into(),
     ))
-}
-
-/// A file or directory that is new or has changed.
-pub(crate) struct VisitedFile<'a> {
-    pub(crate) path: &'a str,
-    pub(crate) entry: &'a TreeEntry<'a>,
-    /// The tree of its commit.
-    pub(crate) root: &'a Tree<'a>,
-    /// The directory that contains it.
-    siblings: &'a Tree<'a>,
-    /// Whether no file had this path before.
-    is_added: bool,
-}
-
-impl VisitedFile<'_> {
-    pub(crate) fn is_secret(&self) -> bool {
-        !is_tree(self.entry) && secret_path::decrypted(self.entry.name_bytes()).is_some()
-    }
-}
-
-pub(crate) fn is_tree(entry: &TreeEntry<'_>) -> bool {
-    entry.kind() == Some(ObjectType::Tree)
-}
-
-pub(crate) fn is_link(entry: &TreeEntry<'_>) -> bool {
-    entry.filemode() == i32::from(FileMode::Link)
-}
-
-type Visitor<'v> = dyn FnMut(&VisitedFile<'_>) -> Result<(), Error> + 'v;
-
-/// Visits changed entries. Unlike `tree_walk`, it visits an object at each of its paths, because the name matters.
-pub(crate) struct ChangeWalker<'r> {
-    repository: &'r Repository,
-    visited: usize,
-}
-
-impl<'r> ChangeWalker<'r> {
-    pub(crate) fn new(repository: &'r Repository) -> Self {
-        Self { repository, visited: 0 }
-    }
-
-    /// Compares two commits. A zero `old` means the empty tree.
-    pub(crate) fn between(
-        &mut self,
-        old: Oid,
-        new: Oid,
-        visit: &mut Visitor<'_>,
-    ) -> Result<(), Error> {
-        let tree = |id: Oid| self.repository.find_commit(id).map(|commit| commit.tree_id());
-        let old = if old.is_zero() { None } else { Some(tree(old)?) };
-        let new = tree(new)?;
-        self.trees(&self.repository.find_tree(new)?, old, new, "", visit)
-    }
-
-    fn trees(
-        &mut self,
-        root: &Tree<'_>,
-        old: Option<Oid>,
-        new: Oid,
-        dir: &str,
-        visit: &mut Visitor<'_>,
-    ) -> Result<(), Error> {
-        let old = old.map(|id| self.repository.find_tree(id)).transpose()?;
-        let siblings = self.repository.find_tree(new)?;
-        for entry in differing_entries(&siblings, old.as_ref()) {
-            let before = old.as_ref().and_then(|old| old.get_name_bytes(entry.name_bytes()));
-            let id_and_mode = |entry: &TreeEntry<'_>| (entry.id(), entry.filemode());
-            if before.as_ref().map(id_and_mode) == Some(id_and_mode(&entry)) {
-                continue;
-            }
-            self.visited += 1;
-            if self.visited > MAX_ENTRIES || dir.matches('/').count() > MAX_DEPTH {
-                let reason = "too many changed files to check the secrets; push fewer commits";
-                return Err(RepositoryError::BadPack(reason.into()).into());
-            }
-            let path = format!("{dir}{}", String::from_utf8_lossy(entry.name_bytes()));
-            let is_added = before.as_ref().is_none_or(is_tree);
-            visit(&VisitedFile {
-                path: &path,
-                entry: &entry,
-                root,
-                siblings: &siblings,
-                is_added,
-            })?;
-            if is_tree(&entry) {
-                let before = before.filter(is_tree).map(|before| before.id());
-                self.trees(root, before, entry.id(), &format!("{path}/"), visit)?;
-            }
-        }
-        Ok(())
-    }
 }
