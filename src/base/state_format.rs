@@ -12,7 +12,7 @@ use crate::layout::Layout;
 use crate::message::{Message, ToMessage};
 
 /// The format that this version reads and writes.
-pub const FORMAT: u32 = 12;
+pub const FORMAT: u32 = 13;
 
 /// Names that exist only once a server has run or a backup was restored. Both record the format first. Repositories,
 /// accounts and certificates are not listed, because an administrator or a takeover may supply them before the first

@@ -26,13 +26,13 @@ fn client_without_a_certificate_is_rejected() {
 fn password_gives_no_access_to_member_requests() {
     let machines = Machines::cluster(2);
     for path in [
-        "/v12/append",
-        "/v12/vote",
-        "/v12/propose",
+        "/v13/append",
+        "/v13/vote",
+        "/v13/propose",
         "/packs/0",
         "/objects",
-        "/v12/announce",
-        "/v12/successor/1",
+        "/v13/announce",
+        "/v13/successor/1",
     ] {
         assert_eq!(machines.curl(0, path).json("POST", "{}").status, 404, "{path}");
     }
