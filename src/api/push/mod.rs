@@ -201,7 +201,7 @@ pub struct CommitResponse {
     pub diagnostics: Vec<CommitDiagnostic>,
     /// The diagnostics and other warnings, as git would print them for a push.
     pub messages: String,
-    /// One line for each part of `messages` that is not a diagnostic. Only for the console, which runs in the server.
+    /// The first line of each of the other warnings in `messages`. Only for the console, which runs in the server.
     #[serde(skip)]
     pub remarks: Vec<String>,
     /// How `revision` will reach the nodes. Absent if all of them get it on their next pull.

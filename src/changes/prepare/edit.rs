@@ -28,8 +28,8 @@ pub enum NewFiles<'a> {
 /// would change nothing. Blocks.
 ///
 /// # Errors
-/// [`Error::InvalidOperation`] or [`Error::Inapplicable`] if an operation is malformed or impossible, or another error if an object
-/// cannot be read or written.
+/// [`Error::InvalidOperation`] or [`Error::Inapplicable`] if an operation is malformed or impossible, or another error
+/// if an object cannot be read or written.
 pub fn commit(
     subcluster: &Subcluster,
     parent: u64,

@@ -20,7 +20,8 @@ type Version = Option<(Oid, FileMode)>;
 /// Returns the new tree. Each directory is written once, however many of its files change.
 ///
 /// # Errors
-/// [`Error::InvalidOperation`] if an operation is malformed, and [`Error::Inapplicable`] if it does not fit the existing files.
+/// [`Error::InvalidOperation`] if an operation is malformed, and [`Error::Inapplicable`] if it does not fit the
+/// existing files.
 pub(super) fn apply(
     repository: &Repository,
     base: &Tree<'_>,

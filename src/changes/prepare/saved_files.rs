@@ -35,8 +35,8 @@ pub struct PreparedSave {
 /// is spooled to `spool_dir`.
 ///
 /// # Errors
-/// [`InConflict`](ecconfigd_repository::Error::InConflict) if the subcluster is in CONFLICT, [`Error::Inapplicable`] if a file would replace a directory, or
-/// another error if an object cannot be read or written.
+/// [`InConflict`](ecconfigd_repository::Error::InConflict) if the subcluster is in CONFLICT, [`Error::Inapplicable`] if
+/// a file would replace a directory, or another error if an object cannot be read or written.
 pub fn saved_files(
     subcluster: &Subcluster,
     files: &[Arc<SavedFile>],

@@ -52,7 +52,8 @@ impl ChangeHistory<'_> {
     /// The change that has this revision. Blocks.
     ///
     /// # Errors
-    /// [`NotFound`](ecconfigd_repository::Error::NotFound) if the revision does not exist, or another error if a repository cannot be read.
+    /// [`NotFound`](ecconfigd_repository::Error::NotFound) if the revision does not exist, or another error if a
+    /// repository cannot be read.
     pub fn revision(&self, name: &str, revision: u64) -> Result<ChangeSelection, Error> {
         browse::commit_of(&*self.store.get(name)?, revision)?;
         let oldest = Vec::from_iter(self.changes_after(name, revision - 1)?.pop());
@@ -62,8 +63,8 @@ impl ChangeHistory<'_> {
     /// All changes after this revision. Blocks.
     ///
     /// # Errors
-    /// Those of [`Self::revision`]. [`Error::Inapplicable`] if the revision is in the middle of a change, or if the changes
-    /// cannot be undone as one.
+    /// Those of [`Self::revision`]. [`Error::Inapplicable`] if the revision is in the middle of a change, or if the
+    /// changes cannot be undone as one.
     pub fn after(&self, name: &str, revision: u64) -> Result<ChangeSelection, Error> {
         browse::commit_of(&*self.store.get(name)?, revision)?;
         let later = self.changes_after(name, revision)?;
