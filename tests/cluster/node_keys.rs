@@ -66,7 +66,9 @@ fn key_registration_revocation_and_replacement_take_effect_on_all_members() {
     assert_eq!(revoked.status, 200, "{revoked:?}");
     machines.start(2);
     for number in 0..3 {
-        eventually("the key is revoked", || !node.is_known(&machines, number));
+        // A restarted member that lacks the revocation rejects every poll as unavailable.
+        machines.catch_up(number);
+        assert!(!node.is_known(&machines, number), "member {number} accepts the revoked key");
     }
 
     // A replacement removes the old reports, also from a member that is down at the time.
