@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::fixture::{eventually, fails, succeeds, text};
+use crate::fixture::{eventually, fails, reserve_port, succeeds, text};
 use crate::machines::Machines;
 
 /// Waits until the cluster accepts a commit through this member.
@@ -35,7 +35,7 @@ fn list_with_two_wrong_addresses_is_harmless_and_can_be_corrected() {
     let good = machines.addresses(&[0, 1, 2]);
     let mut bad = good.clone();
     for number in (0..3).filter(|number| *number != leader) {
-        bad[number].1 = machines.new_port();
+        bad[number].1 = reserve_port();
     }
     succeeds(machines.try_list(leader, &bad));
     let server = machines.all[leader].running();
@@ -62,7 +62,7 @@ fn members_find_each_other_after_all_move_to_their_listed_addresses() {
     let mut machines = Machines::cluster(3);
     let mut addresses = machines.addresses(&[0, 1, 2]);
     for address in &mut addresses {
-        address.1 = machines.new_port();
+        address.1 = reserve_port();
     }
     succeeds(machines.try_list(0, &addresses));
     for number in 0..3 {
@@ -84,7 +84,7 @@ fn member_is_found_at_its_previous_address() {
     let old = machines.addresses(&[0, 1, 2]);
     let mut addresses = old.clone();
     let moved = machines.follower();
-    addresses[moved].1 = machines.new_port();
+    addresses[moved].1 = reserve_port();
     let through = (moved + 1) % 3;
     succeeds(machines.try_list(through, &addresses));
     machines.kill(moved);
@@ -110,7 +110,7 @@ fn member_that_moves_before_it_is_listed_is_found_at_its_source_address() {
     let mut machines = Machines::cluster(3);
     let moved = machines.leader();
     machines.kill(moved);
-    let port = machines.new_port();
+    let port = reserve_port();
     machines.move_to(moved, port);
     machines.start(moved);
     let one = (moved + 1) % 3;
@@ -132,7 +132,7 @@ fn moved_members_are_found_at_an_address_from_an_administrator() {
     let mut machines = Machines::cluster(3);
     (0..3).for_each(|number| machines.kill(number));
     for number in 0..3 {
-        let port = machines.new_port();
+        let port = reserve_port();
         machines.move_to(number, port);
         machines.start(number);
     }
@@ -186,7 +186,7 @@ fn server_listed_at_a_wrong_address_joins_after_the_correction() {
     let mut machines = Machines::standalone(2);
     let good = machines.addresses(&[0, 1]);
     let mut bad = good.clone();
-    bad[1].1 = machines.new_port();
+    bad[1].1 = reserve_port();
     succeeds(machines.try_list(0, &bad));
     machines.join(1);
     machines.all[0].running().wait_for_log(&format!("cannot reach m1 at 127.0.0.1:{}", bad[1].1));

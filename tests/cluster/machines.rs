@@ -1,10 +1,8 @@
 //! A test cluster, in which each member has its own root directory and port.
 
 use std::collections::BTreeSet;
-use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
-use std::sync::Mutex;
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -12,7 +10,8 @@ use ecconfigd_tls as tls;
 use serde_json::Value;
 
 use crate::fixture::{
-    Curl, Git, Options, Raw, Reply, Server, eventually, eventually_ok, shortened, succeeds,
+    Curl, Git, Options, Raw, Reply, Server, eventually, eventually_ok, reserve_port, shortened,
+    succeeds,
 };
 
 const ECCFG: &str = env!("CARGO_BIN_EXE_eccfg");
@@ -99,11 +98,6 @@ impl Machines {
         clone.write("msgc_server.conf", &content);
         clone.commit("Update the member list");
         clone.git(&["push"])
-    }
-
-    /// An unused port that a stopped machine can move to.
-    pub fn new_port(&self) -> u16 {
-        free_port()
     }
 
     /// Changes the port of a stopped machine.
@@ -298,7 +292,7 @@ impl Machines {
 
 impl Machine {
     fn new(name: String, base: fn() -> Options) -> Self {
-        let port = free_port();
+        let port = reserve_port();
         let node_name = Some(name.clone());
         let server = Server::with(Options { node_name, ..options(port, base) });
         Self { name, port, base, server: Some(server), stopped: None }
@@ -345,18 +339,4 @@ fn options(port: u16, base: fn() -> Options) -> Options {
     // The leader makes one membership change per interval, and forming a cluster takes several.
     options.environment.extend(shortened("MEMBERSHIP_INTERVAL", Duration::from_millis(250)));
     options
-}
-
-/// An unused port below the ephemeral range, which starts at 32768.
-fn free_port() -> u16 {
-    loop {
-        let port = 10_000 + (getrandom::u32().unwrap() % 22_000) as u16;
-        // A stopped member's port looks free too.
-        static ALLOCATED: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
-        if ALLOCATED.lock().unwrap().insert(port)
-            && TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok()
-        {
-            return port;
-        }
-    }
 }

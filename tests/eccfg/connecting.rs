@@ -8,7 +8,7 @@ use ecconfigd_client::{Error, Remote};
 use ecconfigd_momentum::Address;
 
 use crate::fake_server::{FakeServer, json, listen};
-use crate::fixture::{Options, Server};
+use crate::fixture::{Options, Server, reserve_port};
 use crate::node::{Node, address};
 
 /// Connects to these servers and returns the expected error.
@@ -19,7 +19,7 @@ fn fails(node: &Node, addresses: &[&str]) -> Error {
 }
 
 fn closed_port() -> String {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
+    format!("127.0.0.1:{}", reserve_port())
 }
 
 #[test]

@@ -8,13 +8,13 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use super::{MAIN, MomentumNode, STATS_SCRIPT, free_port};
-use crate::fixture::{Server, succeeds, text};
+use super::{MAIN, MomentumNode, STATS_SCRIPT};
+use crate::fixture::{Server, reserve_port, succeeds, text};
 use crate::machine::{ECCFG, Machine};
 
 fn main_file() -> String {
-    let smtp = free_port();
-    let http = free_port();
+    let smtp = reserve_port();
+    let http = reserve_port();
     format!(
         "ESMTP_Listener {{ Listen \":{smtp}\" {{ }} }}\n\
          HTTP_Listener {{ Listen \"127.0.0.1:{http}\" {{ }} }}\n\

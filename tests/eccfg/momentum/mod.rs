@@ -5,9 +5,8 @@ mod updates;
 
 use std::fs;
 use std::io::{BufRead, BufReader};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::process::{Child, Command, Output, Stdio};
-use std::sync::atomic::{AtomicU16, Ordering};
 
 use crate::fixture::{Server, succeeds};
 use crate::machine::Machine;
@@ -88,16 +87,6 @@ impl Drop for MomentumNode {
     fn drop(&mut self) {
         self.stop();
     }
-}
-
-/// A free port below the range from which the kernel gives ports to other tests.
-fn free_port() -> u16 {
-    static TAKEN: AtomicU16 = AtomicU16::new(0);
-    let first = 20_000 + (std::process::id() % 100) as u16 * 100;
-    let next = || first + TAKEN.fetch_add(1, Ordering::Relaxed);
-    std::iter::repeat_with(next)
-        .find(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok())
-        .unwrap()
 }
 
 fn is_listening(port: u16) -> bool {

@@ -1,7 +1,7 @@
 //! Updates of a node, with the behavior that the vendor's manuals warn of.
 
-use super::{MAIN, MomentumNode, STATS_SCRIPT, free_port, is_listening};
-use crate::fixture::{Server, checked_json, eventually, succeeds, text};
+use super::{MAIN, MomentumNode, STATS_SCRIPT, is_listening};
+use crate::fixture::{Server, checked_json, eventually, reserve_port, succeeds, text};
 use crate::machine::HealthyPeer;
 
 const RELOAD: &str = "config reload";
@@ -26,7 +26,7 @@ fn rejected_pull(node: &MomentumNode) -> String {
 
 #[test]
 fn listener_that_moves_is_reloaded_twice_and_so_is_its_revert() {
-    let port = free_port();
+    let port = reserve_port();
     let listener = |host: &str| format!("ESMTP_Listener {{ Listen \"{host}:{port}\" {{ }} }}");
     let (server, node) = site(&listener("127.0.0.1"));
     let _peer = HealthyPeer::of(&server);
@@ -52,7 +52,7 @@ fn listener_that_moves_is_reloaded_twice_and_so_is_its_revert() {
 
 #[test]
 fn port_that_a_reload_closes_is_reopened_or_fails_the_update() {
-    let port = free_port();
+    let port = reserve_port();
     let listener = |host: &str| format!("ESMTP_Listener {{ Listen \"{host}:{port}\" {{ }} }}");
     let (server, node) = site(&listener("127.0.0.1"));
     let _peer = HealthyPeer::of(&server);
@@ -150,7 +150,7 @@ fn cluster_manager_cannot_pass_the_first_wave() {
 #[test]
 fn cluster_manager_may_close_a_port_of_the_mail_servers() {
     let server = Server::start();
-    let listener = format!("HTTP_Listener {{ Listen \"127.0.0.1:{}\" {{ }} }}\n", free_port());
+    let listener = format!("HTTP_Listener {{ Listen \"127.0.0.1:{}\" {{ }} }}\n", reserve_port());
     push(&server, &listener);
     let clone = server.git().clone_of("default");
     clone.push_file("default/eccluster.conf", &listener);
@@ -229,7 +229,7 @@ fn dead_mail_server_is_unhealthy_even_if_the_client_exits_with_0() {
 #[test]
 fn counters_come_from_the_http_api_and_never_from_the_console() {
     let (server, node) =
-        site(&format!("{STATS_SCRIPT} HTTP_Listener {{ Listen \":{}\" {{ }} }}", free_port()));
+        site(&format!("{STATS_SCRIPT} HTTP_Listener {{ Listen \":{}\" {{ }} }}", reserve_port()));
     let traffic = || {
         succeeds(node.run("pull --auto"));
         checked_json(
