@@ -106,10 +106,10 @@ def _run(args, history):
         steps = plan.impaired_leader(args.seed, args.members)
     else:
         steps = plan.plan(args.seed, args.members, args.seconds)
-    nemesis = Nemesis(cluster, steps, probe, report)
+    nemesis = Nemesis(cluster, report)
     problems = cluster.problems
     try:
-        nemesis.run(args.seconds)
+        nemesis.run(steps, probe, args.seconds)
     except RuntimeError as error:
         problems.append(str(error))
     cluster.heal()

@@ -116,7 +116,7 @@ class Cluster:
         self.network.set({})
         for member in self.members:
             member.resume()
-            member.restore_disk_size()
+            member.disk.free()
             if member.has_exited():
                 self.problems.append(f"{member.name} exited unexpectedly: {member.log_tail()}")
             if not member.runs():

@@ -1,11 +1,15 @@
 """Simulated hosts: network namespaces with one interface for members and one for clients."""
 
+import contextlib
+import os
 import subprocess
 from pathlib import Path
 
 import network
 
 MTU = "9000"
+# What programs inherit from the machine that runs the test.
+ENVIRONMENT = {"PATH": os.environ["PATH"]}
 
 
 def address(number):
@@ -41,12 +45,14 @@ def _create(number):
 
 
 def create_for_nodes(count, members):
-    """Creates the hosts hn0, hn1, … on a bridge, with routes to the members' client addresses."""
+    """Creates the hosts hn0, hn1, … on a bridge, with routes to the members that bypass the network faults."""
     Path("/proc/sys/net/ipv4/ip_forward").write_text("1")
-    _ip("link", "add", "nodes", "up", "type", "bridge")
+    # Without an address of its own, the bridge would change it whenever a node is disconnected.
+    _ip("link", "add", "nodes", "up", "address", "02:00:00:00:00:01", "type", "bridge")
     _ip("address", "add", "10.79.0.254/24", "dev", "nodes")
     for number in range(members):
         _ip("-n", f"h{number}", "route", "add", "10.79.0.0/24", "via", f"10.78.{number}.1")
+        _ip("route", "add", address(number), "via", client_address(number))
     for number in range(count):
         host = f"hn{number}"
         _ip("netns", "add", host)
@@ -54,6 +60,18 @@ def create_for_nodes(count, members):
         _ip("-n", host, "address", "add", f"10.79.0.{number + 1}/24", "dev", "eth0")
         _ip("-n", host, "link", "set", "eth0", "up")
         _ip("-n", host, "route", "add", "default", "via", "10.79.0.254")
+
+
+def connect_node(number, is_connected):
+    """While a node is disconnected, its packets are dropped without an error."""
+    _ip("link", "set", f"hn{number}", *(["master", "nodes"] if is_connected else ["nomaster"]))
+
+
+def signal_all(host, signal):
+    """Sends a signal to every process on a host."""
+    for pid in subprocess.check_output(["ip", "netns", "pids", f"h{host}"]).split():
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(int(pid), signal)
 
 
 def clock(offset):

@@ -12,12 +12,11 @@ from pathlib import Path
 
 import hosts
 from connection import Connection, NoResponse
+from disk import Disk
 
 PORT = 2027
 # systemd's stop timeout in seconds, which allows for a leadership transfer.
 STOP_TIMEOUT = 45
-# Each member has its own tmpfs, which only uses as much memory as it needs.
-DISK_SIZE = "16g"
 # Log entries about a replication log that was lost or restored from a backup.
 _LOG_COMPLETE = "this server can vote again"
 _LOG_INCOMPLETE = "is a copy and may be out of date|will not vote until it has received"
@@ -38,15 +37,12 @@ class Member:
         self.log = Path(directory, f"m{number}.log")
         self.child = None
         self.paused = False
-        self.disk_is_full = False
         self.clock_offset = 0
         self.is_read_replica = False
         etc = self.root / "opt/msys/ecelerity/etc"
         etc.mkdir(parents=True)
         (etc / "cluster.boot").write_text(f"cluster_name=default\nnode_name={self.name}\n")
-        self.state.mkdir(parents=True)
-        options = f"mode=755,size={DISK_SIZE}"
-        subprocess.run(["mount", "-t", "tmpfs", "-o", options, "tmpfs", self.state], check=True)
+        self.disk = Disk(self.state)
 
     @property
     def state(self):
@@ -57,11 +53,13 @@ class Member:
         return dict(line.split(" ", 1) for line in lines)["admin"]
 
     def runs(self):
-        return self.child is not None and self.child.poll() is None
+        # Another thread may stop the server at any moment.
+        child = self.child
+        return child is not None and child.poll() is None
 
     def is_healthy(self):
         """Whether the server can write and vote, given the faults that were injected."""
-        return self.runs() and not (self.paused or self.disk_is_full or self.is_catching_up())
+        return self.runs() and not (self.paused or self.disk.is_full or self.is_catching_up())
 
     def start(self):
         self.paused = False
@@ -182,23 +180,6 @@ class Member:
             self.child.send_signal(signal.SIGCONT)
         self.paused = False
 
-    def fill_disk(self):
-        """Shrinks the file system to its used size. This fails if the server has just written more, so it retries."""
-        self.disk_is_full = True
-        for _ in range(100):
-            disk = os.statvfs(self.state)
-            if not disk.f_bfree or self._resize((disk.f_blocks - disk.f_bfree) * disk.f_frsize):
-                return
-        raise RuntimeError(f"cannot fill the disk of {self.name}")
-
-    def restore_disk_size(self):
-        self.disk_is_full = False
-        self._resize(DISK_SIZE)
-
-    def _resize(self, size):
-        args = ["mount", "-o", f"remount,size={size}", self.state]
-        return subprocess.run(args, capture_output=True).returncode == 0
-
     def save_state(self, directory):
         """Copies the state directory, which disappears with the namespaces."""
         shutil.copytree(self.state, directory / f"{self.name}.state", symlinks=True, ignore_dangling_symlinks=True)
@@ -213,9 +194,12 @@ class Member:
     def back_up(self):
         shutil.copytree(self.state, self._backup, symlinks=True)
 
-    def restore(self):
+    def erase(self):
         for path in self.state.iterdir():
             shutil.rmtree(path) if path.is_dir() and not path.is_symlink() else path.unlink()
+
+    def restore(self):
+        self.erase()
         shutil.copytree(self._backup, self.state, symlinks=True, dirs_exist_ok=True)
         shutil.rmtree(self._backup)
 

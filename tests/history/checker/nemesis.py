@@ -18,28 +18,33 @@ POLL_INTERVAL = 0.05
 class Nemesis:
     """Applies each step to the cluster and reports it."""
 
-    def __init__(self, cluster, steps, probe, report):
-        self.cluster, self.steps, self.probe, self.report = cluster, steps, probe, report
+    def __init__(self, cluster, report):
+        self.cluster = cluster
+        self.report = report
         self.links, self.firewall, self.kept_full = {}, set(), []
 
-    def run(self, seconds):
+    def run(self, steps, probe, seconds):
         end = time.monotonic() + seconds
-        for number, step in enumerate(self.steps):
+        for number, step in enumerate(steps):
             if time.monotonic() >= end:
                 break
             if step.needs_leader:
                 self.cluster.wait_for_members(CATCH_UP_TIMEOUT)
             self.report(f"step {number}: {step}")
-            self.links, self.firewall, self.kept_full = {}, set(), []
-            for fault in step.faults:
-                self._inject(fault)
-            self.cluster.network.set(self.links, self.firewall)
+            self.inject(step)
             if majority := self._majority():
-                self.report(self.probe.watch(step, majority, self._hold))
+                self.report(probe.watch(step, majority, self.hold))
             else:
-                self._hold(step.duration)
+                self.hold(step.duration)
             self.cluster.heal()
             time.sleep(step.recovery)
+
+    def inject(self, step):
+        """Starts the faults of a step. They last until the cluster is healed."""
+        self.links, self.firewall, self.kept_full = {}, set(), []
+        for fault in step.faults:
+            self._inject(fault)
+        self.cluster.network.set(self.links, self.firewall)
 
     def _majority(self):
         """The members through which commits must resume despite the current faults."""
@@ -50,13 +55,13 @@ class Nemesis:
         broken_links = {*self.links, *(rule[:2] for rule in self.firewall)}
         return liveness.majority(len(self.cluster.members), healthy, broken_links)
 
-    def _hold(self, seconds):
+    def hold(self, seconds):
         """Keeps the faults in force."""
         end = time.monotonic() + seconds
         while time.monotonic() < end:
             time.sleep(POLL_INTERVAL)
             for member in self.kept_full:
-                member.fill_disk()
+                member.disk.fill()
 
     def _inject(self, fault):
         members = [self.cluster.leader() if m == plan.LEADER else m for m in fault.members]
@@ -157,7 +162,7 @@ class Nemesis:
 
     def _full_disk(self, members, _):
         for number in members:
-            self.cluster.members[number].fill_disk()
+            self.cluster.members[number].disk.fill()
 
     def _disk_hog(self, members, _):
         """Also takes any space that the server frees, such as its reserve, as a runaway log file would."""

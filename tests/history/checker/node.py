@@ -27,10 +27,7 @@ class Node:
         self.clock_offset = 0
 
     def bootstrap(self, subcluster):
-        """Each node knows all members, and prefers a different one.
-
-        The list is explicit, because the members' own addresses are on a network that nodes must not use.
-        """
+        """Each node knows all members, and prefers a different one."""
         members = self.cluster.members
         members = [members[(self.number + step) % len(members)] for step in range(len(members))]
         first, *others = [
@@ -72,11 +69,7 @@ class Node:
         """Kills every process on the host, like a power failure."""
         self.child.kill()
         self.child.wait()
-        for pid in subprocess.check_output(["ip", "netns", "pids", f"hn{self.number}"]).split():
-            try:
-                os.kill(int(pid), signal.SIGKILL)
-            except ProcessLookupError:
-                pass
+        hosts.signal_all(f"n{self.number}", signal.SIGKILL)
 
     def reloads(self):
         """Returns (uptime in seconds, configuration) for each reload."""
