@@ -196,8 +196,15 @@ impl AgentRun {
             if !self.must_leave(memory, current) {
                 return (current, AgentOutcome::Offline);
             }
-            let last_stable = memory.last_stable.filter(|release| self.is_usable(memory, *release));
-            let way_back = last_stable.or_else(|| self.fallback(memory, current, wanted));
+            // The installed release is the one that the mail server ran last. `last_stable` can be much older, because
+            // a release may become stable only after the node has moved on to the next.
+            // But a stop or an undo may be about that very release.
+            let is_told_to_revert = memory.withdrawn.is_some() || memory.is_undoing;
+            let installed = memory.installed.filter(|_| !is_told_to_revert);
+            let mut earlier = [installed, memory.last_stable].into_iter().flatten();
+            let way_back = earlier
+                .find(|release| self.is_usable(memory, *release))
+                .or_else(|| self.fallback(memory, current, wanted));
             return (way_back.unwrap_or(current), AgentOutcome::Offline);
         }
         if pulled_early.is_none() && self.stays_ahead(memory, files) {

@@ -557,6 +557,25 @@ mod tests {
     }
 
     #[test]
+    fn stop_after_a_local_commit_returns_to_the_stable_release_without_a_server() {
+        let stable = release(1).id();
+        let assignment =
+            Assignment { reverted_at: 1, is_stopped: true, ..assignment_of(release(1)) };
+        let mut memory = AgentMemory::bootstrapped(stable, None);
+        memory.installed = Some(release(2).id());
+        let files = CheckedOut(release(3).id());
+        let request =
+            AgentRequest { has_mail_server: true, is_offline: true, ..AgentRequest::default() };
+
+        let run = AgentRun::start(&mut memory, &files, "default", assignment, request).unwrap();
+
+        assert_eq!(
+            run.next(&mut memory, &files),
+            AgentAction::Install { release: stable, is_trial: false, may_restart: false }
+        );
+    }
+
+    #[test]
     fn blocked_fallback_does_not_fail_a_run_that_installs_its_assignment() {
         let fallback = release(1).id();
         let assigned = release(3);
@@ -588,6 +607,27 @@ mod tests {
         assert!(was_blocked);
         assert_eq!(memory.installed, Some(assigned.id()));
         assert_eq!(run.next(&mut memory, &files), AgentAction::Done(AgentOutcome::Current));
+    }
+
+    #[test]
+    fn crash_at_the_end_of_a_trial_returns_to_the_previous_release_without_a_server() {
+        // Revision 2 has become stable only after the node had left it.
+        let previous = release(3).id();
+        let candidate = release(4);
+        let assignment = Assignment { release: candidate, ..assignment_of(release(2)) };
+        let mut memory = AgentMemory::bootstrapped(release(1).id(), None);
+        memory.installed = Some(previous);
+        memory.trial = Some(candidate.id());
+        let files = CheckedOut(candidate.id());
+        let request =
+            AgentRequest { has_mail_server: true, is_offline: true, ..AgentRequest::default() };
+
+        let run = AgentRun::start(&mut memory, &files, "default", assignment, request).unwrap();
+
+        assert_eq!(
+            run.next(&mut memory, &files),
+            AgentAction::Install { release: previous, is_trial: false, may_restart: false }
+        );
     }
 
     #[test]
