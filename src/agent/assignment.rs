@@ -21,7 +21,6 @@ pub struct ServerAssignment {
     pub is_derived: bool,
     /// Whether the server confirmed with a majority that it is up to date.
     pub is_confirmed: bool,
-    heads: Vec<SubclusterHead>,
 }
 
 impl ServerAssignment {
@@ -33,20 +32,20 @@ impl ServerAssignment {
     pub fn new(
         remote: &Remote,
         working_copy: &WorkingCopy,
-        heads: Vec<SubclusterHead>,
+        heads: &[SubclusterHead],
         memory: &AgentMemory,
     ) -> Result<Self, Error> {
-        let release = head_release(working_copy, remote.address(), &heads)?;
+        let release = head_release(working_copy, remote.address(), heads)?;
         if let Some(assignment) = heads.iter().find_map(|head| head.assignment.clone()) {
-            return Ok(Self { assignment, is_derived: false, is_confirmed: false, heads });
+            return Ok(Self { assignment, is_derived: false, is_confirmed: false });
         }
         let assignment = derive(release, memory);
-        Ok(Self { assignment, is_derived: true, is_confirmed: false, heads })
+        Ok(Self { assignment, is_derived: true, is_confirmed: false })
     }
 
     /// An assignment that the node has stored, for an update without a server.
     pub fn remembered(assignment: Assignment) -> Self {
-        Self { assignment, is_derived: false, is_confirmed: false, heads: Vec::new() }
+        Self { assignment, is_derived: false, is_confirmed: false }
     }
 
     /// Finds a release among those that the server has named.
@@ -57,11 +56,10 @@ impl ServerAssignment {
         [Some(release), newest, stable].into_iter().flatten().find(|named| named.id() == id)
     }
 
-    /// The heads of the response, with the revision numbers of a release that the node has.
+    /// The revision numbers of a release that the node has, ordered by subcluster.
     pub fn heads_at(&self, working_copy: &WorkingCopy, id: ReleaseId) -> Vec<SubclusterHead> {
         let named = self.find(id);
-        let head_at = |head: &SubclusterHead| {
-            let index = working_copy.subclusters().iter().position(|name| *name == head.name)?;
+        let head_at = |(index, name): (usize, &str)| {
             // The checkout of the node's own subcluster comes first, and that of `global` second.
             let is_own = index == 0;
             let revision = match named {
@@ -72,10 +70,13 @@ impl ServerAssignment {
                     revisions(&working_copy.checkouts[index].repository, commit).ok()?.len() as u64
                 }
             };
-            let name = head.name.clone();
+            let name = name.to_owned();
             Some(SubclusterHead { name, revision: Some(revision), ..SubclusterHead::default() })
         };
-        self.heads.iter().filter_map(head_at).collect()
+        let names = working_copy.subclusters().into_iter().enumerate();
+        let mut heads: Vec<_> = names.filter_map(head_at).collect();
+        heads.sort_by(|one, other| one.name.cmp(&other.name));
+        heads
     }
 }
 

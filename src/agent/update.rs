@@ -134,7 +134,7 @@ impl<'a> Update<'a> {
             let mut state = AgentState::load_for_update(&working_copy.paths.state)?;
             // Only the first run can use the caller's response.
             let mut response = match heads.take() {
-                Some(heads) => ServerAssignment::new(remote, working_copy, heads, &state.memory)?,
+                Some(heads) => ServerAssignment::new(remote, working_copy, &heads, &state.memory)?,
                 None => self.request_assignment(remote, working_copy, &state, older)?,
             };
             let settings =
@@ -175,7 +175,7 @@ impl<'a> Update<'a> {
         } else {
             newest_heads(self.context, remote, working_copy, self.mode.skips_waves)?
         };
-        let mut response = ServerAssignment::new(remote, working_copy, heads, &state.memory)?;
+        let mut response = ServerAssignment::new(remote, working_copy, &heads, &state.memory)?;
         response.is_confirmed = needs_majority;
         Ok(response)
     }

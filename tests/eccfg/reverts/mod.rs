@@ -214,6 +214,24 @@ fn node_without_a_server_keeps_its_release_after_the_bake_time() {
 }
 
 #[test]
+fn revert_without_a_server_names_the_revisions() {
+    let mut site = Site::new(WAVES);
+    site.deploy("a2");
+    assert!(site.server.stop().success());
+    // As after a crash between the end of the trial and the record of its result.
+    let file = site.node.etc(".eccfg/conf/state.json");
+    let mut state: serde_json::Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
+    let memory = &mut state["memory"];
+    memory["trial"] = memory["installed"].clone();
+    memory["installed"] = memory["last_stable"].clone();
+    fs::write(&file, state.to_string()).unwrap();
+
+    let printed = text(&site.pull());
+
+    assert!(printed.contains("OK: default at revision 2, global at revision 2."), "{printed}");
+}
+
+#[test]
 fn change_that_fills_the_disk_is_reverted_and_remembered() {
     for is_own_commit in [false, true] {
         let site = Site::new("");
