@@ -95,6 +95,18 @@ fn revoked_key_is_rejected_and_a_new_one_works() {
 }
 
 #[test]
+fn node_whose_report_is_lost_can_be_held() {
+    let mut server = Server::start();
+    let _offline = node(&server, "mta1");
+    assert!(server.stop().success());
+    fs::remove_file(server.state("nodes")).unwrap();
+    let server = server.start_again(Options::default());
+    let admin = Machine::of(&server);
+    assert!(admin.ok("nodes hold MTA1").contains("is held"));
+    assert!(admin.ok("nodes unhold mta1").contains("is no longer held"));
+}
+
+#[test]
 fn revoking_a_key_ends_its_long_poll() {
     let server = Server::start();
     let one = node(&server, "mta1");

@@ -10,11 +10,12 @@ mod wait;
 
 use ecconfigd_api::output::ChangeFlag;
 use ecconfigd_api::{
-    NodeHold, NodeRemoval, NodeStatus, RolloutAction, RolloutRequest, RolloutStatus,
+    NodeHold, NodeRemoval, NodeStatus, RegisteredKey, RolloutAction, RolloutRequest, RolloutStatus,
 };
 use ecconfigd_base::message::Message;
 use ecconfigd_client::{NodeList, SubclusterHead, percent_encode, sanitize};
 use ecconfigd_fleet::OFFLINE_AFTER;
+use ecconfigd_momentum::GLOBAL;
 use hyper::Method;
 use serde::Serialize;
 
@@ -227,7 +228,7 @@ fn confirm_removal(session: &Session, row: Option<&NodeStatus>, node: &str) -> R
 /// Pins a node to its assigned release.
 ///
 /// # Errors
-/// [`Error::Refused`] if no node with this name has reported.
+/// [`Error::Refused`] if no node with this name has reported or has a key.
 pub fn hold(
     session: &Session,
     node: &str,
@@ -239,7 +240,7 @@ pub fn hold(
         expires_in,
         ..RolloutRequest::for_node(RolloutAction::Hold, node)
     };
-    let before = change_hold(session, node, &request)?;
+    let before = change_hold(session, node, &request)?.and_then(|row| row.hold);
     let is_same = |hold: NodeHold| {
         hold.reason == request.reason && hold.expires.is_none() && expires_in.is_none()
     };
@@ -256,28 +257,34 @@ pub fn hold(
 /// Same as [`hold`].
 pub fn unhold(session: &Session, node: &str) -> Result<ChangeFlag, Error> {
     let request = RolloutRequest::for_node(RolloutAction::Unhold, node);
-    let was_held = change_hold(session, node, &request)?.is_some();
-    session.output.info(if was_held {
+    let may_have_been_held = change_hold(session, node, &request)?.is_none_or(|row| row.held);
+    session.output.info(if may_have_been_held {
         format!("Node {node} is no longer held and will update at its next poll.")
     } else {
         format!("Node {node} is not held.")
     });
-    Ok(ChangeFlag::new(was_held))
+    Ok(ChangeFlag::new(may_have_been_held))
 }
 
-/// Sends the request to the node's subcluster. Returns the hold that the node had before.
+/// Sends the request to the node's subcluster. Returns the node's previous status, if a server has its report.
 fn change_hold(
     session: &Session,
     node: &str,
     request: &RolloutRequest,
-) -> Result<Option<NodeHold>, Error> {
+) -> Result<Option<NodeStatus>, Error> {
     let (mut remote, _) = session.connect_to_any(LoginAs::Caller)?;
-    let list = remote.nodes(None)?;
-    let all = &list.rows;
-    let Some(listed) = all.iter().find(|listed| listed.node.eq_ignore_ascii_case(node)) else {
-        return Err(unknown_node(node));
+    let rows = remote.nodes(None)?.rows;
+    let row = rows.into_iter().find(|row| row.node.eq_ignore_ascii_case(node));
+    let subcluster = if let Some(row) = &row {
+        row.subcluster.clone()
+    } else {
+        // Keys are replicated, but a report is lost with the member that has received it.
+        let keys: Vec<RegisteredKey> = remote.get("/node-keys")?;
+        let key = keys.into_iter().find(|key| key.node.eq_ignore_ascii_case(node));
+        // Given `global`, the server looks up the node's subcluster.
+        key.ok_or_else(|| unknown_node(node))?.subcluster.unwrap_or_else(|| GLOBAL.to_owned())
     };
-    let path = format!("/subclusters/{}/rollout", percent_encode(&listed.subcluster));
+    let path = format!("/subclusters/{}/rollout", percent_encode(&subcluster));
     remote.send::<RolloutStatus>(Method::POST, &path, request)?;
-    Ok(listed.hold.clone())
+    Ok(row)
 }
