@@ -74,6 +74,16 @@ fn unapplied_commit_is_resent() {
 }
 
 #[test]
+fn rejected_second_attempt_leaves_the_outcome_unknown() {
+    let mut node = Node::new();
+    let (old, new) = two_commits(&node);
+    let fake = dropping_first_response(Some(old), "ng refs/heads/boot unavailable: no quorum");
+    node.accept(&fake.address, fake.certificate);
+    let error = push(&fake, &node, old, new).unwrap_err();
+    assert!(error.is_outcome_unknown(), "{error}");
+}
+
+#[test]
 fn moved_branch_is_stale() {
     let mut node = Node::new();
     let (old, new) = two_commits(&node);

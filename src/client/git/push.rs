@@ -117,15 +117,14 @@ impl Remote {
         match self.send_update(update, progress) {
             Ok(result) => Ok(result),
             Err(RequestError::NotExecuted(Error::Stale { .. })) => {
-                match self.branch_and_revision(update.subcluster, update.branch)? {
-                    (Some(head), revision) if head == update.new => Ok(update.result(revision)),
-                    _ => Err(update.stale()),
+                match self.branch_and_revision(update.subcluster, update.branch) {
+                    Ok((Some(head), revision)) if head == update.new => Ok(update.result(revision)),
+                    Ok(_) => Err(update.stale()),
+                    Err(_) => Err(self.outcome_unknown()),
                 }
             }
-            Err(RequestError::NotExecuted(error)) => Err(error),
-            Err(RequestError::ConnectionLost(_) | RequestError::TimedOut(_)) => {
-                Err(self.outcome_unknown())
-            }
+            // Even a rejection says nothing about the first attempt.
+            Err(_) => Err(self.outcome_unknown()),
         }
     }
 
@@ -311,7 +310,10 @@ impl BranchUpdate<'_> {
         let Some(Problem { code, detail, .. }) = rejection.map(Problem::from_git_reason) else {
             return if report.results.is_empty() { Err(not_an_ecconfigd(address)) } else { Ok(()) };
         };
-        let kind = ServerRejectionKind::Commit { subcluster: self.subcluster.to_owned() };
+        let kind = match code {
+            ErrorCode::OutcomeUnknown => ServerRejectionKind::Other,
+            _ => ServerRejectionKind::Commit { subcluster: self.subcluster.to_owned() },
+        };
         let mut rejection = kind.rejection(address, detail).with_server_hints(hints);
         rejection.code = code;
         Err(match code {
