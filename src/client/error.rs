@@ -97,6 +97,8 @@ pub enum ConnectionError {
         reason: String,
     },
     OutcomeUnknown(Address),
+    /// A change other than a commit was sent, and this failure has prevented its response.
+    Unconfirmed(Error),
     /// The server reported an internal failure.
     Reported(Box<ServerRejection>),
 }
@@ -204,6 +206,9 @@ impl ToMessage for ConnectionError {
                          what is still uncommitted",
                     )
             }
+            Self::Unconfirmed(cause) => Message::new(cause.to_message().one_line())
+                .note("the change may or may not have been applied")
+                .hint("to find out, run `eccfg audit`"),
             Self::Reported(rejection) => rejection.to_message(),
         }
     }
@@ -280,7 +285,9 @@ impl Error {
         let Self::Connection(reason) = self else { return false };
         match &**reason {
             ConnectionError::Reported(rejection) => rejection.code == ErrorCode::OutcomeUnknown,
-            other => matches!(other, ConnectionError::OutcomeUnknown(_)),
+            ConnectionError::OutcomeUnknown(_) | ConnectionError::Unconfirmed(_) => true,
+            ConnectionError::AllFailed(errors) => errors.iter().any(Self::is_outcome_unknown),
+            _ => false,
         }
     }
 

@@ -19,13 +19,15 @@ use serde::de::DeserializeOwned;
 use crate::credentials::{Credentials, PasswordSource};
 use crate::http::HttpClient;
 use crate::http::problem::not_an_ecconfigd;
-use crate::http::request::{HttpRequest, RequestContent, StaticHeaders, percent_encode};
+use crate::http::request::{
+    HttpRequest, RequestContent, RequestError, StaticHeaders, percent_encode,
+};
 use crate::http::response::{HttpResponse, interrupted};
 use crate::limits::{
     MAX_JSON_BYTES, QUICK_RESPONSE_TIMEOUT, RESTART_RETRY_DELAYS, SLOW_RESPONSE_TIMEOUT,
 };
 use crate::redaction::RedactedFile;
-use crate::{Error, sanitize};
+use crate::{ConnectionError, Error, sanitize};
 
 /// A connection to a trusted server.
 pub struct Remote {
@@ -130,7 +132,7 @@ impl Remote {
     /// # Errors
     /// Same as [`Remote::get`].
     pub fn call<T: DeserializeOwned>(&mut self, method: Method, path: &str) -> Result<T, Error> {
-        self.request_json(method, path, RequestContent::empty())
+        request_json(&mut self.client, &json_request(method, path, RequestContent::empty()))
     }
 
     /// Sends a request with a JSON body. `path` must be percent-encoded.
@@ -143,34 +145,20 @@ impl Remote {
         path: &str,
         body: &impl Serialize,
     ) -> Result<T, Error> {
-        let body = serde_json::to_vec(body).expect("request types serialize to JSON");
-        self.request_json(method, path, RequestContent::Memory(body.into()))
+        request_json(&mut self.client, &json_request(method, path, json_content(body)))
     }
 
-    fn request_json<T: DeserializeOwned>(
+    /// Like [`Remote::send`], for a POST request that changes nothing.
+    ///
+    /// # Errors
+    /// Same as [`Remote::get`].
+    pub fn query<T: DeserializeOwned>(
         &mut self,
-        method: Method,
         path: &str,
-        content: RequestContent,
+        body: &impl Serialize,
     ) -> Result<T, Error> {
-        let headers: StaticHeaders = match content.len() {
-            0 => &[],
-            _ => &[("content-type", "application/json")],
-        };
-        // A mutating request may copy an entire subcluster.
-        let response_timeout =
-            if method.is_safe() { QUICK_RESPONSE_TIMEOUT } else { SLOW_RESPONSE_TIMEOUT };
-        let request = HttpRequest {
-            // Retrying a change that already succeeded would report a spurious failure.
-            is_idempotent: method.is_safe(),
-            method,
-            path: path.to_owned(),
-            headers,
-            if_none_match: None,
-            content,
-            response_timeout,
-        };
-        read_json(self.client.execute(&request, &mut |_| {})?)
+        let request = json_request(Method::POST, path, json_content(body));
+        request_json(&mut self.client, &HttpRequest { is_idempotent: true, ..request })
     }
 
     /// The requests about API tokens and join tokens.
@@ -276,6 +264,49 @@ pub(crate) fn read_json<T: DeserializeOwned>(response: HttpResponse<'_>) -> Resu
         read.map_err(|error| interrupted(address, error.kind()))?;
     }
     serde_json::from_slice(&body).map_err(|_| not_an_ecconfigd(address))
+}
+
+/// If the response to a change is lost, the error says that its outcome is unknown.
+fn request_json<T: DeserializeOwned>(
+    client: &mut HttpClient,
+    request: &HttpRequest,
+) -> Result<T, Error> {
+    let lost = |cause: Error| {
+        if request.is_idempotent { cause } else { ConnectionError::Unconfirmed(cause).into() }
+    };
+    match client.execute(request, &mut |_| {}) {
+        Ok(response) if response.status().is_success() => read_json(response).map_err(lost),
+        Ok(rejection) => read_json(rejection),
+        Err(RequestError::NotExecuted(error)) => Err(error),
+        Err(RequestError::ConnectionLost(cause) | RequestError::TimedOut(cause)) => {
+            Err(lost(cause))
+        }
+    }
+}
+
+fn json_request(method: Method, path: &str, content: RequestContent) -> HttpRequest {
+    let headers: StaticHeaders = match content.len() {
+        0 => &[],
+        _ => &[("content-type", "application/json")],
+    };
+    // A mutating request may copy an entire subcluster.
+    let response_timeout =
+        if method.is_safe() { QUICK_RESPONSE_TIMEOUT } else { SLOW_RESPONSE_TIMEOUT };
+    HttpRequest {
+        // Retrying a change that already succeeded would report a spurious failure.
+        is_idempotent: method.is_safe(),
+        method,
+        path: path.to_owned(),
+        headers,
+        if_none_match: None,
+        content,
+        response_timeout,
+    }
+}
+
+fn json_content(body: &impl Serialize) -> RequestContent {
+    let body = serde_json::to_vec(body).expect("request types serialize to JSON");
+    RequestContent::Memory(body.into())
 }
 
 /// Lists the members that did not respond when the server collected node statuses.

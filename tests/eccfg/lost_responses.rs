@@ -1,9 +1,10 @@
-//! Pushes whose response is lost.
+//! Changes whose response is lost.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use ecconfigd_client::Error;
 use git2::Oid;
+use hyper::Method;
 
 use crate::fake_server::{FakeServer, response};
 use crate::fixture::post::lines;
@@ -106,6 +107,25 @@ fn unknown_outcome_is_reported() {
     assert!(matches!(&error, Error::Connection(_)), "{error}");
     assert!(error.to_string().contains("did not confirm the commit"), "{error}");
     assert_eq!(pushes(&fake), 1);
+}
+
+#[test]
+fn every_change_without_a_response_has_an_unknown_outcome() {
+    let truncated =
+        b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 4\r\n\r\n";
+    for sent in [b"".as_slice(), truncated] {
+        let mut node = Node::new();
+        let fake = FakeServer::new(move |_, connection| {
+            connection.request();
+            connection.send(sent);
+        });
+        node.accept(&fake.address, fake.certificate);
+        for method in [Method::GET, Method::POST, Method::PUT, Method::DELETE] {
+            let is_change = method != Method::GET;
+            let error = node.connect_to(&fake.address).call::<()>(method, "/tokens").unwrap_err();
+            assert_eq!(error.is_outcome_unknown(), is_change, "{error}");
+        }
+    }
 }
 
 fn pushes(fake: &FakeServer) -> usize {

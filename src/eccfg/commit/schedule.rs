@@ -3,7 +3,7 @@
 use ecconfigd_api::ProposalStatus;
 use ecconfigd_base::time::format_utc;
 use ecconfigd_client as client;
-use ecconfigd_client::{Remote, percent_encode};
+use ecconfigd_client::{ConnectionError, Remote, percent_encode};
 use ecconfigd_git::protocol::AT;
 
 use crate::Error;
@@ -38,7 +38,10 @@ pub fn approvals(
     let status: ProposalStatus = match remote.get(&format!("{path}?consistent")) {
         // It was due at once.
         Err(client::Error::NotFound(_)) => return Ok(None),
-        status => status?,
+        // The push has succeeded, so the change may well be deployed.
+        status => {
+            status.map_err(|cause| client::Error::from(ConnectionError::Unconfirmed(cause)))?
+        }
     };
     match &status.schedule {
         Some(schedule) if schedule.at == at => Ok(Some(count(status))),

@@ -20,7 +20,6 @@ use ecconfigd_git::diff::Diff;
 use ecconfigd_git::merge::revision::secret_name;
 use ecconfigd_worktree::{Checkout, FileStatus, GLOBAL, TreeFiles, read_tree};
 use git2::{Oid, Repository};
-use hyper::Method;
 use tempfile::TempDir;
 
 pub use self::copy::SubclusterCopy;
@@ -170,7 +169,7 @@ fn same_secrets(remote: &mut Remote, sides: [(&str, Oid); 2]) -> Result<BTreeSet
     let [(name, commit), (other, other_commit)] = sides.map(|(name, commit)| (name, commit.into()));
     let request = SecretComparisonRequest { commit, other: other.to_owned(), other_commit };
     let path = format!("/subclusters/{}/secrets/compare", percent_encode(name));
-    let response: SecretComparison = remote.send(Method::POST, &path, &request)?;
+    let response: SecretComparison = remote.query(&path, &request)?;
     Ok(response.same.into_iter().collect())
 }
 
