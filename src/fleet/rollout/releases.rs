@@ -631,7 +631,7 @@ mod tests {
         step_with_nodes(states, global, others, command, &NodeTable::default(), &[]);
     }
 
-    /// `with_keys` are the subclusters that have a node key. Without any, no wave advances.
+    /// `with_keys` has the subcluster of each node key. Without any, no wave advances.
     fn step_with_nodes(
         states: &mut RolloutStates,
         global: u8,
@@ -648,6 +648,10 @@ mod tests {
         let heads: BTreeMap<_, _> = others.chain([(GLOBAL.to_owned(), head(global))]).collect();
         let mut readable = states.clone();
         readable.retain(|name, _| heads.contains_key(name));
+        let mut keys = BTreeMap::new();
+        for name in with_keys {
+            *keys.entry(name.to_string()).or_default() += 1;
+        }
         let input = PlannerInput {
             now: Timestamp::default(),
             epoch: 0,
@@ -660,7 +664,7 @@ mod tests {
             leading_since: Default::default(),
             has_asked_all_members: !with_keys.is_empty(),
             has_heard_all_members: !with_keys.is_empty(),
-            keys: &with_keys.iter().map(|name| (name.to_string(), 1)).collect(),
+            keys: &keys,
             requires_keys: !with_keys.is_empty(),
             log: &Unrecorded,
         };
@@ -810,6 +814,25 @@ mod tests {
             step_with_nodes(&mut states, 2, &["east"], None, &nodes, &["east"]);
         }
         states["east"].rollout().unwrap().clone()
+    }
+
+    #[test]
+    fn first_wave_waits_for_a_node_whose_report_a_member_has_lost() {
+        let mut states = RolloutStates::new();
+        let mut nodes = NodeTable::default();
+        step(&mut states, 1, &["east"], None);
+        let stable = states["east"].last_planned().unwrap().id();
+        for (name, started_waves) in [("mta1", 0), ("mta2", 1)] {
+            let report = NodeReport {
+                node: name.into(),
+                subcluster: "east".into(),
+                agent: AgentReport { has_mail_server: true, ..AgentReport::running(stable) },
+                ..NodeReport::default()
+            };
+            nodes.record(NodeObservation::new(&report, Timestamp::default(), true));
+            step_with_nodes(&mut states, 2, &["east"], None, &nodes, &["east", "east"]);
+            assert_eq!(states["east"].rollout().unwrap().waves.len(), started_waves);
+        }
     }
 
     #[test]

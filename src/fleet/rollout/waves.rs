@@ -410,15 +410,9 @@ impl UnheardNodes {
         let is_overdue = input.now > deadline;
         // By then every live node has polled and its report has arrived, so the others are simply offline.
         let has_all_reports = is_overdue && input.has_heard_all_members;
-        let Some(keys) = input.keys.get(name).filter(|_| !has_all_reports) else {
-            return Self { count: 0, deadline, is_overdue };
-        };
-        let state = input.states.get(name);
-        let heard = input.nodes.of(name).filter(|(_, node)| {
-            let is_held = state.is_some_and(|state| state.is_held(&node.node));
-            node.has_key && !is_held && input.now.after(node.seen) <= OFFLINE_AFTER
-        });
-        Self { count: keys.saturating_sub(heard.count()), deadline, is_overdue }
+        let count =
+            if has_all_reports { 0 } else { keys_without_report(input, name, OFFLINE_AFTER) };
+        Self { count, deadline, is_overdue }
     }
 
     /// How many of them are still waited for.
@@ -426,7 +420,7 @@ impl UnheardNodes {
         if self.is_overdue { 0 } else { self.count }
     }
 
-    /// The unheard nodes, if the first wave has to wait for them because a member is silent. A wave is a range of
+    /// The unheard nodes, if the first wave has to wait for them. They may be its canaries. And a wave is a range of
     /// buckets, so one that is sized from the few known nodes could include far more nodes than its percentage.
     pub(super) fn delaying_start(
         input: &PlannerInput<'_>,
@@ -434,10 +428,14 @@ impl UnheardNodes {
         rollout: &Rollout,
     ) -> Option<Self> {
         let is_before_first_wave = rollout.waves.is_empty() && !rollout.plan.waves.is_empty();
-        if !is_before_first_wave || input.has_heard_all_members {
+        if !is_before_first_wave {
             return None;
         }
-        let unheard = Self::of(input, name, &rollout.plan);
+        let mut unheard = Self::of(input, name, &rollout.plan);
+        if input.has_heard_all_members {
+            // A node with an old report is offline. If there is none, it was lost in a crash or with a disk.
+            unheard.count = keys_without_report(input, name, Duration::MAX);
+        }
         (unheard.awaited() > 0).then_some(unheard)
     }
 
@@ -449,6 +447,17 @@ impl UnheardNodes {
             ..RolloutWait::default()
         }
     }
+}
+
+/// How many registered nodes of the subcluster `name` are not held, and have no report within `max_age`.
+fn keys_without_report(input: &PlannerInput<'_>, name: &str, max_age: Duration) -> usize {
+    let Some(keys) = input.keys.get(name) else { return 0 };
+    let state = input.states.get(name);
+    let heard = input.nodes.of(name).filter(|(_, node)| {
+        let is_held = state.is_some_and(|state| state.is_held(&node.node));
+        node.has_key && !is_held && input.now.after(node.seen) <= max_age
+    });
+    keys.saturating_sub(heard.count())
 }
 
 /// Whether the subcluster has or may have mail servers, but none of `mail_servers` has confirmed the candidate or is in
