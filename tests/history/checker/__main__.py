@@ -3,6 +3,7 @@
 import argparse
 import collections
 import random
+import shlex
 import signal
 import sys
 import time
@@ -15,6 +16,7 @@ import plan
 import remote_sites
 import scenario_nodes
 import scenario_waves
+import whole_system
 from administration import Administrator
 from client import Client
 from cluster import Cluster
@@ -45,29 +47,45 @@ def main():
     parser.add_argument("--nodes", type=int, default=0)
     parser.add_argument("--pushers", type=int, default=0)
     parser.add_argument("--impaired-leader", action="store_true")
+    parser.add_argument("--whole-system", action="store_true")
+    parser.add_argument("--upgrade-from", type=Path)
     parser.add_argument("--scenario", action="store_true")
     parser.add_argument("--remote-sites", action="store_true")
     parser.add_argument("--binaries", type=Path, required=True)
     parser.add_argument("--output-dir", type=Path, required=True, help=argparse.SUPPRESS)
     args = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    links = f" --round-trip {args.round_trip} --loss {args.loss}" if args.round_trip or args.loss else ""
-    arguments = f"--members {args.members} --seconds {args.seconds} --seed {args.seed}{links}" + f" --pushers {args.pushers}" * bool(args.pushers)
-    arguments += " --impaired-leader" * args.impaired_leader
-    arguments = ("--scenario" if args.scenario else arguments) + f" --nodes {args.nodes}" * bool(args.nodes)
-    arguments = "--remote-sites" if args.remote_sites else arguments
-    print(f"tests/history/run {arguments}", flush=True)
+    command = _command(parser, args)
+    print(command, flush=True)
     history = History()
     try:
-        problems = remote_sites.run(args) if args.remote_sites else _scenario(args) if args.scenario else _run(args, history)
+        if args.whole_system:
+            problems = whole_system.run(args)
+        elif args.remote_sites:
+            problems = remote_sites.run(args)
+        elif args.scenario:
+            problems = _scenario(args)
+        else:
+            problems = _run(args, history)
     except Exception:
         problems = [traceback.format_exc()]
     history.write(args.output_dir / "history.jsonl")
     for problem in problems[:20]:
         print(f"FAIL: {problem}")
     if problems:
-        print(f"{len(problems)} problems (seed {args.seed}, {args.members} members); the logs and the history are in {args.output_dir}")
+        print(f"{len(problems)} problems; the logs and the history are in {args.output_dir}")
+        print(f"to repeat the run: {command}")
     return bool(problems)
+
+
+def _command(parser, args):
+    """The command line that repeats this run."""
+    words = [parser.prog, "--seed", str(args.seed)]
+    for name, value in vars(args).items():
+        if name not in ("seed", "output_dir") and value != parser.get_default(name):
+            option = "--" + name.replace("_", "-")
+            words += [option] if value is True else [option, str(value)]
+    return shlex.join(words)
 
 
 def _scenario(args):

@@ -1,0 +1,140 @@
+"""What must become true once the faults and the work have ended."""
+
+import contextlib
+import time
+
+from . import markers
+from .author import Unavailable
+from .markers import GLOBAL
+from .site import SUBCLUSTERS
+
+# Seconds. The longest that a rollout waits for a node is five minutes.
+TIMEOUT = 330
+USUAL_TIME = 40
+
+
+def settle(site):
+    """Without anybody's help, each rollout ends or says whom it waits for, and each status matches the mail servers."""
+    _eventually("without faults", lambda: list(_differences(site, must_be_complete=False)))
+    site.transcript.close_unknown()
+
+
+def repair(site, operators):
+    """With the documented commands, the newest release reaches every node."""
+
+    def attempt():
+        for operator in operators:
+            with contextlib.suppress(Unavailable):
+                operator.author.remove_bad_changes()
+        for operator in operators:
+            with contextlib.suppress(Unavailable):
+                operator.unblock()
+        return list(_differences(site, must_be_complete=True))
+
+    _eventually("of repairs", attempt)
+
+
+def discard_edits(site):
+    """Deletes the files of commits on nodes that have failed."""
+    for node in site.nodes:
+        if not any(node.tree.glob("default/local-*")):
+            continue
+        for entry in node.local_changes():
+            site.on_node(site.begin("edit"), node, "revert", node.tree / entry["path"])
+        for entry in node.local_changes():
+            (node.tree / entry["path"]).unlink(missing_ok=True)
+
+
+def _eventually(when, find_problems):
+    start = time.monotonic()
+    has_warned = False
+    while problems := list(dict.fromkeys(find_problems())):
+        waited = time.monotonic() - start
+        if waited > TIMEOUT:
+            raise RuntimeError(f"after {TIMEOUT} s {when}: " + "\n  ".join(problems))
+        if waited > USUAL_TIME and not has_warned:
+            print(f"still waiting: {problems[0]}", flush=True)
+            has_warned = True
+        time.sleep(1)
+
+
+def _differences(site, must_be_complete):
+    first = site.members[0]
+    statuses = {subcluster: site.rollout(first, subcluster) for subcluster in SUBCLUSTERS}
+    keys = site.get("read", first, "/node-keys?consistent")
+    changes = site.get("changes", first, "/changes?consistent")
+    listings = [site.get("node status", member, "/nodes?consistent") for member in site.members]
+    if None in [*statuses.values(), keys, changes, *listings]:
+        yield "a member does not respond"
+        return
+    registered = {key["node"] for key in keys}
+    histories = site.histories()
+
+    for change in changes["changes"]:
+        if change["wait"]["state"] == "scheduled":
+            yield f"scheduled change {change['id']} is neither deployed nor cancelled"
+    for subcluster, status in statuses.items():
+        if status["state"] not in ("complete", "none") and (must_be_complete or not _awaits_a_person(status, statuses)):
+            yield f"the rollout of {subcluster} is {status['state']}: {status.get('waiting') or status.get('reason')}"
+    for node in site.nodes:
+        rows = [row for listing in listings for row in listing if row["node"] == node.name]
+        if node.name not in registered:
+            if must_be_complete:
+                yield f"{node.name} has no key"
+        elif len(rows) != len(listings):
+            yield f"{len(listings)} members list {node.name} {len(rows)} times"
+        else:
+            comparison = _Comparison(node, site.edits[node.name], histories)
+            for row in rows:
+                yield from comparison.with_row(row)
+                if must_be_complete:
+                    yield from comparison.with_newest(row)
+                elif not row["held"]:
+                    yield from comparison.with_rollout(statuses[node.subcluster], row)
+
+
+def _awaits_a_person(status, statuses):
+    others = (status.get("waiting") or {}).get("subclusters")
+    awaited = [statuses[name] for name in others] if others else [status]
+    return all(rollout["state"] in ("stopped", "paused", "frozen", "blocked") for rollout in awaited)
+
+
+class _Comparison:
+    """Each method yields the ways in which one mail server differs from what the servers say."""
+
+    def __init__(self, node, edits, histories):
+        self.name = node.name
+        self.edits = edits
+        self.active = node.active() - edits
+        self.histories = [histories[node.subcluster], histories[GLOBAL]]
+
+    def _markers(self, revisions):
+        halves = (history[number].markers for history, number in zip(self.histories, revisions))
+        return set().union(*halves) - self.edits
+
+    def with_row(self, row):
+        loaded = (row.get("loaded"), row[GLOBAL].get("loaded"))
+        if all(loaded) and (difference := self._markers(loaded) ^ self.active):
+            yield f"{self.name} is shown with revisions {loaded}, but its mail server differs in {difference}"
+        # The health is unknown while a commit that was made on the node waits for its rollout.
+        if row["health"] == ("healthy" if markers.bad(self.active) else "unhealthy"):
+            yield f"{self.name} is shown as {row['health']}, with the bad changes {list(markers.bad(self.active))}"
+
+    def with_rollout(self, status, row):
+        revisions = [status["stable"][half]["revision"] for half in ("own", GLOBAL)]
+        stable = self._markers(revisions)
+        if unproven := markers.bad(self.active) - stable:
+            yield f"{self.name} has not reverted {unproven}"
+        difference = stable ^ self.active
+        if row["state"] == "failed":
+            # It may have rejected the stable release too, and then runs an earlier one.
+            earlier = [history[number].markers for history, last in zip(self.histories, revisions) for number in range(1, last + 1)]
+            difference = set(self.active).difference(*earlier)
+        if difference and status["state"] in ("complete", "stopped"):
+            yield f"the rollout is {status['state']}, but {self.name} differs from the stable release in {difference}"
+
+    def with_newest(self, row):
+        if row["state"] != "ok":
+            yield f"{self.name} is shown as {row['state']}: {row.get('error')}"
+        if difference := self._markers([len(history) for history in self.histories]) ^ self.active:
+            yield f"{self.name} differs from the newest release in {difference}"

@@ -1,0 +1,74 @@
+"""What goes wrong while the operators work. Each `run` returns with everything healed once `stopping` is set."""
+
+import random
+
+import plan
+from history import OK
+from nemesis import Nemesis
+
+from . import backups
+
+# Seconds between faults. Rollouts need more time than commits do.
+RECOVERY = (3, 12)
+RESTORE_PROBABILITY = 0.1
+DAY = 86400
+
+
+class ServerFaults:
+    """The faults of the history checker, and restores of single members."""
+
+    def __init__(self, site, seed, stopping, report):
+        self.site = site
+        self.stopping = stopping
+        self.report = report
+        self.rng = random.Random(f"{seed} server faults")
+        self.steps = iter(plan.plan(seed, len(site.members), DAY))
+        self.nemesis = Nemesis(site.cluster, report)
+
+    def run(self):
+        while not self.stopping.wait(self.rng.uniform(*RECOVERY)):
+            member = self.rng.choice(self.site.members)
+            if self.rng.random() < RESTORE_PROBABILITY and member in self.site.backups:
+                self.report(f"restoring {member.name} from its backup")
+                backups.restore_member(self.site, member)
+                continue
+            step = next(self.steps)
+            fault = self.site.begin("server fault", command=", ".join(map(str, step.faults)))
+            self.report(f"{fault.command} for {step.duration:.1f} s")
+            self.nemesis.inject(step)
+            self.nemesis.hold(step.duration)
+            self.site.cluster.heal()
+            fault.finish(OK, {})
+
+
+class NodeFaults:
+    """Kills, pauses and isolates nodes, and fills their disks."""
+
+    def __init__(self, site, seed, stopping, report):
+        self.site = site
+        self.stopping = stopping
+        self.report = report
+        self.rng = random.Random(f"{seed} node faults")
+
+    def run(self):
+        while not self.stopping.wait(self.rng.uniform(0, 5)):
+            node = self._victim()
+            inject = self.rng.choice([node.kill, node.pause, node.isolate, node.fill_disk])
+            duration = self.rng.uniform(0.5, 6)
+            fault = self.site.begin("node fault", node.subcluster, node.name, command=inject.__name__.replace("_", "-"))
+            self.report(f"{fault.command} {node.name} for {duration:.1f} s")
+            inject()
+            self.stopping.wait(duration)
+            node.heal()
+            fault.finish(OK, {})
+
+    def _victim(self):
+        """Prefers a node that has just reloaded, because it is in the middle of an update."""
+        candidates = self.rng.sample(self.site.nodes, 5)
+        before = {node: node.active() for node in candidates}
+        for _ in range(40):
+            self.stopping.wait(0.05)
+            for node in candidates:
+                if node.active() != before[node]:
+                    return node
+        return candidates[0]

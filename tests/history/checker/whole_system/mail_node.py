@@ -1,0 +1,108 @@
+"""A node with its own disk and a scripted mail server."""
+
+import json
+import signal
+import subprocess
+import threading
+import time
+from pathlib import Path
+from typing import NamedTuple
+
+import hosts
+from disk import Disk
+
+from . import markers
+from .transcript import now
+
+MAIL_SERVER = Path(__file__).with_name("mail-server")
+# Seconds between the pulls of a node on a timer, and before an agent that has exited is restarted.
+INTERVAL = 1.5
+
+
+class Load(NamedTuple):
+    """Files that a mail server was told to load. If it refused, it has kept the previous ones."""
+
+    time: float
+    is_refused: bool
+    markers: frozenset
+
+
+class MailNode:
+    """Runs `eccfg watch`, or `eccfg pull --auto` on a timer."""
+
+    def __init__(self, number, name, subcluster, is_watching, cluster):
+        self.number = number
+        self.name = name
+        self.subcluster = subcluster
+        self.is_watching = is_watching
+        self.binaries = cluster.members[0].binaries
+        self.host = f"n{number}"
+        self.root = cluster.directory / name
+        self.disk = Disk(self.root)
+        self.tree = self.root / "opt/msys/ecelerity/etc/conf"
+        self.log = cluster.directory / f"{name}.log"
+        self._loads = cluster.directory / f"{name}.loads"
+        self._loads.write_text("0 loaded\n")
+        self._is_up = threading.Event()
+        self._agent = None
+        self.environment = {"TREE": self.tree, "LOADS": self._loads, "ECCFG_PROBE": "off"}
+        for command in ("check", "reload", "restart", "health"):
+            self.environment[f"ECCFG_{command.upper()}"] = f"'{MAIL_SERVER}' {command}"
+        self.environment |= hosts.ENVIRONMENT
+        threading.Thread(target=self._supervise, daemon=True).start()
+
+    @property
+    def eccfg(self):
+        return [*hosts.at(self.host), self.binaries / "eccfg", "--root", self.root]
+
+    def _supervise(self):
+        arguments = ["watch"] if self.is_watching else ["pull", "--auto"]
+        with open(self.log, "a") as log:
+            while self._is_up.wait():
+                self._agent = subprocess.Popen(
+                    [*self.eccfg, *arguments], env=self.environment, stdin=subprocess.DEVNULL,
+                    stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+                with self._agent:
+                    for line in self._agent.stdout:
+                        print(f"{now():.2f} {line}", end="", file=log, flush=True)
+                time.sleep(INTERVAL)
+
+    def upgrade(self, binaries):
+        """Replaces the programs and restarts the agent, as the package does."""
+        self.binaries = binaries
+        if self.is_watching:
+            self._agent.terminate()
+
+    def kill(self):
+        """Kills eccfg and whatever it is running. The mail server keeps its configuration."""
+        self._is_up.clear()
+        hosts.signal_all(self.host, signal.SIGKILL)
+
+    def pause(self):
+        self._is_up.clear()
+        hosts.signal_all(self.host, signal.SIGSTOP)
+
+    def isolate(self):
+        hosts.connect_node(self.number, False)
+
+    def fill_disk(self):
+        self.disk.fill()
+
+    def heal(self):
+        """Removes all faults, and starts the agent."""
+        self.disk.free()
+        hosts.connect_node(self.number, True)
+        hosts.signal_all(self.host, signal.SIGCONT)
+        self._is_up.set()
+
+    def local_changes(self):
+        return json.loads(subprocess.check_output([*self.eccfg, "status", "--format", "json"], env=self.environment))
+
+    def loads(self):
+        lines = self._loads.read_text().split("\n")[:-1]
+        return [Load(float(line.split()[0]), " refused " in line, markers.find(line)) for line in lines]
+
+    def active(self):
+        """The markers that the mail server is running."""
+        lines = self._loads.read_text().splitlines()
+        return markers.find(next(line for line in reversed(lines) if " loaded" in line))

@@ -1,0 +1,68 @@
+"""Each change adds a unique marker to the files, so a set of markers identifies a revision and what a node has loaded."""
+
+import collections
+import re
+from typing import NamedTuple
+
+GLOBAL = "global"
+GOOD = "good"
+# The node's check rejects it.
+INVALID = "invalid"
+# The mail server becomes unhealthy only during the bake time.
+LATE = "late"
+# See the script mail-server.
+BAD = [INVALID, LATE, "unloadable", "unhealthy", "hanging", "fatal"]
+
+_PATTERN = re.compile(r"marker-([a-z]+)-(\d+)-([a-z]+)")
+
+
+class Marker(NamedTuple):
+    """The part of a change in one repository. Both halves of a joint change have the same number."""
+
+    repository: str
+    number: int
+    effect: str
+
+    def __repr__(self):
+        return f"marker-{self.repository}-{self.number}-{self.effect}"
+
+
+class Revision(NamedTuple):
+    commit: str
+    subject: str
+    markers: frozenset
+
+
+def find(text):
+    return frozenset(Marker(repository, int(number), effect) for repository, number, effect in _PATTERN.findall(text))
+
+
+def bad(markers):
+    return {marker for marker in markers if marker.effect != GOOD}
+
+
+def of_repository(markers, repository):
+    return frozenset(marker for marker in markers if marker.repository == repository)
+
+
+LOG_ARGUMENTS = ["log", "--first-parent", "--reverse", "--patch", "--text", "--no-renames",
+                 "--format=%n@revision %H %s", "boot"]
+
+
+def parse_log(log):
+    """Returns {number: Revision} for the output of git with LOG_ARGUMENTS.
+
+    The marker of a secret is in its file name, which the patch has in the lines that begin with +++ and ---.
+    """
+    revisions = {}
+    counts = collections.Counter()
+    for number, entry in enumerate(log.split("\n@revision ")[1:], 1):
+        header, *patch = entry.splitlines()
+        for line in patch:
+            if line.startswith("+"):
+                counts.update(find(line))
+            elif line.startswith("-"):
+                counts.subtract(find(line))
+        commit, _, subject = header.partition(" ")
+        revisions[number] = Revision(commit, subject, frozenset(+counts))
+    return revisions

@@ -1,0 +1,376 @@
+"""Checks the requests and responses against the history that git clones, and against what the mail servers loaded.
+
+No rule depends on how fast anything is. A node may act on an old assignment at any time, so a rule that forbids
+something from some moment on looks only at the changes that were submitted after that moment. The numbers are those of
+the guarantees in docs/rollouts.md.
+"""
+
+import collections
+import datetime
+import json
+import math
+import time
+
+from history import REJECTED
+
+from . import markers
+from .markers import GLOBAL, GOOD, INVALID, LATE
+from .site import BAKE, PLAINTEXT, WITH_WAVES
+from .transcript import now
+
+# Seconds by which two readings of the clocks can be off.
+CLOCK_ERROR = 0.03
+UNDO = ("undo", "fix")
+# The requests with which a node gets ahead of the rollout.
+AHEAD = ("node commit", "pull now")
+
+
+class Oracle:
+    """Each rule yields its violations, and counts in `checked` the cases in which it could have found one."""
+
+    def __init__(self, site):
+        self.site = site
+        self.transcript = site.transcript
+        self.histories = site.histories()
+        self.checked = collections.Counter()
+        self.changes = [request for request in self.transcript.requests if request.markers]
+        self.change_of = {marker: change for change in self.changes for marker in change.markers}
+        self.loads = {node: node.loads() for node in site.nodes}
+        # The revision that has added each marker.
+        self.added = {}
+        for history in self.histories.values():
+            for number, revision in reversed(history.items()):
+                self.added |= dict.fromkeys(revision.markers, number)
+        # When each node first loaded each of the transcript's markers, except for its own edits.
+        self.arrivals = {node: {} for node in site.nodes}
+        for node, arrivals in self.arrivals.items():
+            for load in reversed(self.loads[node]):
+                arrivals |= dict.fromkeys((load.markers - site.edits[node.name]) & self.change_of.keys(), load.time)
+
+    def problems(self):
+        rules = [
+            self.responses_are_true, self.commits_lose_nothing, self.waiting_changes_wait, self.revoked_tokens_do_nothing,
+            self.backups_are_consistent, self.releases_are_whole_and_checked, self.canaries_go_first,
+            self.only_a_person_ends_a_stop, self.barriers_hold, self.failures_are_remembered,
+            self.stable_changes_stay, self.node_statuses_are_true, self.waits_are_true, self.secrets_stay_secret,
+        ]
+        return [f"{rule.__name__.replace('_', ' ')}: {problem}" for rule in rules for problem in dict.fromkeys(rule())]
+
+    def _release(self, subcluster, release):
+        own = self.histories[subcluster][release["own"]["revision"]]
+        return own.markers | self.histories[GLOBAL][release[GLOBAL]["revision"]].markers
+
+    def _recent_loads(self, node):
+        return [load for load in self.loads[node] if load.time > self.transcript.start]
+
+    def _possible(self, kinds, subcluster=None, target=None):
+        return [request for request in self.transcript.possible(*kinds)
+                if subcluster in (None, request.subcluster) and target in (None, request.target)]
+
+    def _with_option(self, name):
+        return [request for request in self.transcript.requests if name in request.options and request.outcome != REJECTED]
+
+    def _retries(self):
+        return self.transcript.possible("retry") + self._with_option("retry")
+
+    def _is_committed(self, change):
+        return any(marker in self.added for marker in change.markers)
+
+    def _is_torn(self, present, subcluster):
+        """The joint changes of which only one half is present."""
+        joint = (change for change in self.changes if len(change.markers) == 2 and change.subcluster == subcluster)
+        return [set(change.markers) for change in joint if len(change.markers & present) == 1]
+
+    # Commits
+
+    def responses_are_true(self):
+        for change in self.changes:
+            self.checked["committed changes"] += self._is_committed(change)
+            if (change.outcome == REJECTED or change.kind == "syntax error") and self._is_committed(change):
+                yield f"{change} is committed: {change.response}"
+            if len({marker in self.added for marker in change.markers}) > 1:
+                yield f"half of {change} is committed"
+            if change.is_ok and not change.proposal:
+                for marker in change.markers:
+                    revision = change.response.get("global_revision" if marker.repository == GLOBAL else "revision")
+                    if revision is None or self.added.get(marker) != revision:
+                        yield f"{change} reported revision {revision}, but {marker} came with {self.added.get(marker)}"
+
+    def commits_lose_nothing(self):
+        for repository, history in self.histories.items():
+            for number in range(2, len(history) + 1):
+                subject = history[number].subject
+                difference = history[number].markers ^ history[number - 1].markers
+                is_undo = subject.startswith(("Revert", "Roll back", "Remove the bad"))
+                if not is_undo and any(subject != f"Change {marker.number}" for marker in difference):
+                    yield f"revision {number} of {repository} ({subject}) changes {set(difference)}"
+
+    def waiting_changes_wait(self):
+        listed = self.transcript.acknowledged("changes")[-1].response["changes"]
+        states = {change["id"]: change["wait"]["state"] for change in listed}
+        for change in self.changes:
+            if not change.is_ok or not change.proposal:
+                continue
+            self.checked["proposals and scheduled changes"] += 1
+            approvals = self._possible(["approve"], target=change.proposal)
+            cancellations = self._possible(["cancel"], target=change.proposal)
+            if not self._is_committed(change):
+                if any(approval.is_ok for approval in approvals):
+                    yield f"{change} was approved, but is not committed"
+                elif change.proposal not in states and not cancellations:
+                    yield f"{change} is neither committed nor listed"
+                continue
+            if any(cancellation.is_ok for cancellation in cancellations) or change.proposal in states:
+                yield f"{change} is committed, although it was cancelled or is listed as waiting"
+            released = _due(change) or min((approval.start for approval in approvals), default=math.inf)
+            times = [arrivals.get(marker, now()) for arrivals in self.arrivals.values() for marker in change.markers]
+            if min(times) < released - CLOCK_ERROR:
+                yield f"{change} took effect before it was approved or due"
+        for approval in self.transcript.acknowledged("approve own"):
+            yield f"the author's own approval was accepted: {approval}"
+
+    def revoked_tokens_do_nothing(self):
+        for revocation in self.transcript.acknowledged("revoke token"):
+            for change in self.changes:
+                if change.target == revocation.target and (_due(change) or change.start) >= revocation.end:
+                    self.checked["uses of revoked tokens"] += 1
+                    if self._is_committed(change):
+                        yield f"{change} took effect after {revocation}"
+
+    def backups_are_consistent(self):
+        revisions = {revision.commit: revision for history in self.histories.values() for revision in history.values()}
+        for backup in self.transcript.acknowledged("backup"):
+            heads = backup.response["heads"]
+            if backup.response["skipped"]:
+                continue
+            self.checked["backups"] += 1
+            if not set(heads.values()) <= revisions.keys():
+                yield f"{backup} has {heads}, which are not all in the history"
+                continue
+            for subcluster, commit in heads.items():
+                if torn := self._is_torn(revisions[commit].markers | revisions[heads[GLOBAL]].markers, subcluster):
+                    yield f"{backup} has half of {torn}"
+
+    # Rollouts
+
+    def releases_are_whole_and_checked(self):
+        """Guarantees 2 and 16. A missing or wrong plaintext of a secret also makes a load differ from every revision."""
+        for node in self.site.nodes:
+            edits = self.site.edits[node.name]
+            own = {revision.markers - edits for revision in self.histories[node.subcluster].values()}
+            shared = {revision.markers for revision in self.histories[GLOBAL].values()}
+            for load in self._recent_loads(node):
+                self.checked["loads"] += 1
+                global_half = markers.of_repository(load.markers, GLOBAL)
+                if global_half not in shared or load.markers - global_half - edits not in own:
+                    yield f"{node.name} loaded files at {load.time} that are no revision"
+                if torn := self._is_torn(load.markers, node.subcluster):
+                    yield f"{node.name} loaded half of {torn} at {load.time}"
+                if any(marker.effect == INVALID for marker in load.markers):
+                    yield f"{node.name} loaded files at {load.time} that its check rejects"
+
+    def _was_hurried(self, marker, node, arrival):
+        """Whether somebody has asked for this change to skip the plan (guarantees 1 and 14)."""
+        change = self.change_of[marker]
+        requests = self._possible(["promote"], node.subcluster) + self._possible(AHEAD, target=node.name)
+        for request in self._with_option("include"):
+            if request.subcluster == node.subcluster or markers.of_repository(request.markers, GLOBAL):
+                requests.append(request)
+        return "now" in change.options or _any_between(requests, change.start, arrival)
+
+    def _may_not_count(self, node, start, end):
+        """Whether the node may have been held or without a key at some time in this period."""
+        for begin, lift in (("hold", "unhold"), ("revoke node", "register")):
+            lifts = [request for request in self._possible([lift], target=node.name) if request.end < start]
+            for request in self._possible([begin], target=node.name):
+                if request.start <= end and not any(other.is_ok and other.start >= request.end for other in lifts):
+                    return True
+        return False
+
+    def _may_seem_unhealthy(self, node, marker, end):
+        """Whether another change, or an earlier attempt at this one, may have made the node drop out of the count."""
+        start = self.change_of[marker].start
+        is_retried = _any_between(self._retries(), start, end)
+        # Its recovery is certain to have been reported only when it has fetched a change after that.
+        fetched = [self.change_of[other].start for other, arrival in self.arrivals[node].items() if arrival < start]
+        since = max(fetched, default=0)
+        loads = [load for load in self.loads[node] if load.time <= end]
+        for load, following in zip(loads, [*loads[1:], None]):
+            causes = markers.bad(load.markers) - (set() if is_retried else {marker})
+            if causes and (following is None or following.time >= since):
+                return True
+        return False
+
+    def canaries_go_first(self):
+        """Guarantees 1, 3, 4 and 14."""
+        for subcluster in WITH_WAVES:
+            canary, *others = self.site.nodes_of(subcluster)
+            for node in others:
+                for marker, arrival in self.arrivals[node].items():
+                    start = self.change_of[marker].start
+                    if (self._was_hurried(marker, node, arrival) or self._may_not_count(canary, start, arrival)
+                            or self._may_seem_unhealthy(canary, marker, arrival)
+                            or _any_between(self._possible(AHEAD, target=canary.name), start, arrival)):
+                        continue
+                    self.checked["arrivals after a canary"] += 1
+                    if marker.effect != GOOD:
+                        yield f"{marker} got past the canary to {node.name} at {arrival}"
+                    elif self.arrivals[canary].get(marker, math.inf) + BAKE > arrival + CLOCK_ERROR:
+                        yield f"{node.name} loaded {marker} at {arrival}, before it had baked on the canary"
+
+    def only_a_person_ends_a_stop(self):
+        """Guarantee 6."""
+        statuses = self.transcript.acknowledged("rollout status")
+        stops = {}
+        for status in statuses:
+            stop = status.response.get("stop")
+            if stop and stop["subcluster"] == status.subcluster:
+                stops.setdefault((stop["change"], stop["time"]), status)
+        for seen in stops.values():
+            self.checked["stops"] += 1
+            name = seen.subcluster
+            stop = seen.response["stop"]
+            stopped = self._release(name, stop["release"]) - self._release(name, stop["base"])
+            is_shared = stop["release"][GLOBAL] != stop["base"][GLOBAL]
+            retries = [retry for retry in self._retries() if is_shared or retry.subcluster == name]
+            until = _first_start(retries, seen.start)
+            # An undo of an undo brings a change back as a new one.
+            stopped = {marker for marker in stopped if not self._has_returned(marker)}
+            later = {marker for marker, change in self.change_of.items() if change.start > seen.end}
+            for node in self.site.nodes_of(name):
+                edits = self.site.edits[node.name]
+                for load in self.loads[node]:
+                    if load.time < until and load.markers & later - edits and (found := load.markers & stopped - edits):
+                        yield f"{node.name} loaded {set(found)} at {load.time}, which was stopped by {seen.end}"
+            for status in statuses:
+                if status.subcluster == name and seen.end < status.start and status.end < until:
+                    is_moving = status.response["state"] in ("running", "complete")
+                    if is_moving and (found := stopped & self._release(name, status.response["release"])):
+                        yield f"{set(found)} was stopped by {seen.end}, and then rolled out without a retry"
+
+    def _has_returned(self, marker):
+        numbers = [number for number, revision in self.histories[marker.repository].items() if marker in revision.markers]
+        return numbers[-1] - numbers[0] >= len(numbers)
+
+    def barriers_hold(self):
+        """No later change reaches a node that is held or revoked, or whose subcluster is frozen or paused."""
+        lifts = {"hold": ["unhold"], "revoke node": ["register"], "freeze": ["unfreeze"],
+                 "pause": ["resume", "promote"]}
+        for barrier in self.transcript.acknowledged(*lifts):
+            target = barrier.target if barrier.kind in ("hold", "revoke node") else None
+            endings = self._possible(lifts[barrier.kind], barrier.subcluster, target)
+            if barrier.kind == "pause":
+                endings += self.transcript.possible(*UNDO)
+            until = _first_start(endings, barrier.start)
+            self.checked[f"changes during a {barrier.kind.replace('revoke node', 'revocation')}"] += sum(
+                change.is_ok and change.subcluster == barrier.subcluster and barrier.end <= change.start < until
+                for change in self.changes)
+            for node in self.site.nodes_of(barrier.subcluster):
+                if target not in (None, node.name):
+                    continue
+                for marker, arrival in self.arrivals[node].items():
+                    start = self.change_of[marker].start
+                    if start < barrier.end or arrival >= until:
+                        continue
+                    is_requested = _any_between(self._possible(AHEAD, target=node.name), start, arrival)
+                    if not is_requested and not (barrier.kind == "freeze" and self._was_hurried(marker, node, arrival)):
+                        yield f"{node.name} loaded {marker} at {arrival} despite {barrier}"
+
+    def failures_are_remembered(self):
+        """Guarantee 17. A trial that a fault has interrupted may be repeated."""
+        for node in self.site.nodes:
+            reasons = self._retries() + self._possible(["node fault", "retry on node"], target=node.name)
+            reasons += self._possible(["rotate key"], node.subcluster)
+            loads = self._recent_loads(node)
+            failed = set()
+            for previous, load in zip(loads, loads[1:]):
+                causes = [marker for marker in markers.bad(load.markers) if marker.effect != LATE]
+                if not causes or markers.bad(previous.markers):
+                    continue
+                self.checked["failed loads"] += 1
+                # The retry may have come between the assignment and the first load.
+                since = min(self.change_of[marker].start if marker in self.change_of else 0 for marker in causes)
+                if load.markers in failed and not _any_between(reasons, since, load.time):
+                    yield f"{node.name} loaded {causes} again at {load.time}"
+                failed.add(load.markers)
+
+    def stable_changes_stay(self):
+        """Guarantees 5 and 15: a node that has loaded a change while that was stable loses it only by an undo."""
+        stable_since = {}
+        for status in reversed(self.transcript.acknowledged("rollout status")):
+            for marker in self._release(status.subcluster, status.response["stable"]):
+                stable_since[status.subcluster, marker] = status.end
+        newest = frozenset().union(*(history[len(history)].markers for history in self.histories.values()))
+        for node in self.site.nodes:
+            loads = self._recent_loads(node)
+            for previous, load in zip(loads, loads[1:]):
+                for marker in (previous.markers - load.markers - self.site.edits[node.name]) & newest:
+                    # The node knows that the change is stable if it has had it, and then fetched a later one.
+                    known = max(stable_since.get((node.subcluster, marker), math.inf), self.arrivals[node].get(marker, 0))
+                    has_later = any(other in self.change_of and self.change_of[other].start > known
+                                    for other in previous.markers - self.site.edits[node.name])
+                    if has_later and not markers.bad(previous.markers) and not self._has_returned(marker):
+                        yield f"{node.name} lost {marker} at {load.time}"
+
+    # Statuses
+
+    def node_statuses_are_true(self):
+        """Guarantees 9, 10 and 20. A report can be late, but what it says must have been true."""
+        nodes = {node.name: node for node in self.site.nodes}
+        healthy_since = {}
+        for node in self.site.nodes:
+            for load in reversed(self.loads[node]):
+                if all(marker.effect in (GOOD, LATE) for marker in load.markers):
+                    healthy_since[node.name, load.markers - self.site.edits[node.name]] = load.time
+        for listing in self.transcript.acknowledged("node status"):
+            if len({row["node"] for row in listing.response}) < len(listing.response):
+                yield f"{listing} has a node twice"
+            for row in listing.response:
+                is_known = row["revision"] and row[GLOBAL]["revision"]
+                if not is_known or not (row["running"] or row["state"] == "ok"):
+                    continue
+                self.checked["node statuses"] += 1
+                name = row["node"]
+                shown = self._release(nodes[name].subcluster, {"own": row, GLOBAL: row[GLOBAL]})
+                if healthy_since.get((name, shown - self.site.edits[name]), math.inf) > listing.end:
+                    yield (f"{name} was shown running revision {row['revision']} with global {row[GLOBAL]['revision']} "
+                           "before its mail server was healthy with that")
+
+    def waits_are_true(self):
+        """When `eccfg rollout wait` succeeds, the nodes have loaded the change."""
+        for wait in self.transcript.acknowledged("wait"):
+            self.checked["successful waits"] += 1
+            history = self.histories[wait.subcluster]
+            [marker] = history[int(wait.target)].markers - history[int(wait.target) - 1].markers
+            for node in self.site.nodes_of(wait.subcluster):
+                is_exempt = self._may_not_count(node, self.change_of[marker].start, wait.end)
+                if not is_exempt and self.arrivals[node].get(marker, math.inf) > wait.end:
+                    yield f"{wait} succeeded before {node.name} had loaded {marker}: {wait.response['stderr']}"
+
+    def secrets_stay_secret(self):
+        for request in self.transcript.requests:
+            if PLAINTEXT in json.dumps(request.response):
+                yield f"the response to {request} has a secret"
+        for backup in self.transcript.acknowledged("backup"):
+            if backup.response["has_plaintext"]:
+                yield f"a repository in {backup} has a secret"
+        for file in [*self.site.directory.glob("*.log"), *self.site.backups.values()]:
+            if PLAINTEXT.encode() in file.read_bytes():
+                yield f"{file.name} has a secret"
+
+
+def _due(change):
+    """When a scheduled change is due, on the transcript's clock. None for any other change."""
+    if "at" not in change.options:
+        return None
+    return datetime.datetime.fromisoformat(change.options["at"]).timestamp() - time.time() + now() - CLOCK_ERROR
+
+
+def _any_between(requests, start, end):
+    """Whether one of the requests may have taken effect in this period."""
+    return any(request.start <= end and request.end >= start for request in requests)
+
+
+def _first_start(requests, since):
+    """The earliest start of the requests that may have taken effect after `since`."""
+    return min((request.start for request in requests if request.end >= since), default=math.inf)

@@ -1,0 +1,43 @@
+"""A rolling upgrade, as in docs/cluster.md, in place of the random faults."""
+
+from history import OK
+
+# Seconds for which the site runs after each step.
+INTERVAL = 6
+
+
+class RollingUpgrade:
+    """Each `run` performs one stage, so that a checkpoint meets each mixture of versions."""
+
+    def __init__(self, site, old, new, stopping, report):
+        self.site = site
+        self.stopping = stopping
+        self.report = report
+        first, *middle, last = site.members
+        early = site.nodes[::2]
+        self.stages = [
+            # New nodes with old servers, and a member that is downgraded again.
+            [(early, new), ([first], new), ([first], old), ([first], new), (middle, new)],
+            # Old nodes with new servers, and a node that is downgraded again.
+            [([last], new), (early[:1], old)],
+            [(site.nodes, new)],
+        ]
+
+    def run(self):
+        for machines, binaries in self.stages.pop(0):
+            self.stopping.wait(INTERVAL)
+            self.report(f"installing {binaries} on {' '.join(machine.name for machine in machines)}")
+            for machine in machines:
+                if machine in self.site.members:
+                    self._upgrade_member(machine, binaries)
+                else:
+                    machine.upgrade(binaries)
+
+    def _upgrade_member(self, member, binaries):
+        request = self.site.begin("server fault", command=f"upgrade {member.name}")
+        member.stop()
+        member.binaries = binaries
+        member.start()
+        member.wait()
+        self.site.cluster.wait_for_members()
+        request.finish(OK, {})
