@@ -25,7 +25,6 @@ from fleet import Fleet
 from history import OK, PUSH, READ, REJECTED, UNKNOWN, History
 from nemesis import Nemesis
 from parallel import Pusher
-from rollouts import Rollouts
 
 REGISTERS = ["east", "west"]
 ALL_REGISTERS = [*REGISTERS, liveness.REGISTER]
@@ -44,7 +43,7 @@ def main():
     parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(1 << 32))
     parser.add_argument("--round-trip", type=int, default=0)
     parser.add_argument("--loss", type=float, default=0)
-    parser.add_argument("--nodes", type=int, default=0)
+    parser.add_argument("--nodes", type=int, default=SCENARIO_NODES)
     parser.add_argument("--pushers", type=int, default=0)
     parser.add_argument("--impaired-leader", action="store_true")
     parser.add_argument("--whole-system", action="store_true")
@@ -91,7 +90,7 @@ def _command(parser, args):
 def _scenario(args):
     cluster = Cluster(args.members, args.binaries.resolve(), args.output_dir, args.seed, (0, 0, 0))
     cluster.create([])
-    fleet = Fleet(cluster, args.nodes or SCENARIO_NODES)
+    fleet = Fleet(cluster, args.nodes)
     for step in [*scenario_nodes.STEPS, *scenario_waves.STEPS]:
         started = time.monotonic()
         result = step(fleet) or "ok"
@@ -103,7 +102,6 @@ def _run(args, history):
     baseline = (args.loss / 100, args.round_trip / 2000, 0)
     cluster = Cluster(args.members, args.binaries.resolve(), args.output_dir, args.seed, baseline)
     cluster.create(ALL_REGISTERS)
-    rollouts = Rollouts(cluster, args.nodes, args.seed) if args.nodes else None
     clients = [
         Client(number, args.seed, args.members, REGISTERS, cluster.password, history) for number in range(CLIENTS)]
     pushers = [Pusher(CLIENTS + number, args.seed, cluster, REGISTERS[0]) for number in range(args.pushers)]
@@ -118,8 +116,6 @@ def _run(args, history):
     report(f"started {args.members} members")
     for client in clients:
         client.start()
-    if rollouts:
-        rollouts.start()
     if args.impaired_leader:
         steps = plan.impaired_leader(args.seed, args.members)
     else:
@@ -143,7 +139,6 @@ def _run(args, history):
     records = []
     try:
         cluster.wait_for_members()
-        problems += rollouts.finish(report) if rollouts else []
         problems += _caught_up(cluster)
         records = administrator.audit_log(0)
         problems += administrator.problems(records)

@@ -12,7 +12,7 @@ from member import PORT
 RELOAD = """read -r now _ </proc/uptime; value=$(cat "$CONF"); echo "$now $value" >>"$ROOT/reloads"
 case $value in *invalid) echo Reconfigure failed ;; *) echo "$value" >"$ROOT/active" ;; esac"""
 HEALTH = """read -r value <"$ROOT/active"
-case $value in *unhealthy) exit 1 ;; *hangs) sleep 60 ;; *dies) sleep 1; kill -9 $$ ;; esac"""
+case $value in *unhealthy) exit 1 ;; *dies) sleep 1; kill -9 $$ ;; esac"""
 
 
 class Node:

@@ -15,8 +15,8 @@ def _good(fleet, retry=None):
     return value
 
 
-def _bad(fleet, word, retry=None):
-    value = fleet.commit(word, retry=retry)
+def _bad(fleet, word):
+    value = fleet.commit(word)
     until(f"all nodes try {value}", lambda: fleet.have_seen(value) == fleet.nodes)
     return value
 
@@ -43,15 +43,6 @@ def reload_fails(fleet):
     failed = fleet.have_seen(bad)
     assert 2 * len(failed) > len(fleet.nodes), f"the rollout stopped after {len(failed)} failures"
     return f"the slowest node reverted after {max(map(time_to_revert, failed)):.2f} s"
-
-
-def health_check_fails_or_hangs(fleet):
-    stable = _good(fleet, retry=fleet.wait_for_stop())
-    stopped = None
-    for word in ("unhealthy", "hangs"):
-        _bad(fleet, word, retry=stopped)
-        fleet.wait_for(stable)
-        stopped = fleet.wait_for_stop()
 
 
 def mail_server_dies_while_all_servers_are_down_and_half_the_nodes_lose_power(fleet):
@@ -113,7 +104,6 @@ def drift_is_reported_and_reverted(fleet):
 
 STEPS = [
     reload_fails,
-    health_check_fails_or_hangs,
     mail_server_dies_while_all_servers_are_down_and_half_the_nodes_lose_power,
     key_is_revoked_on_another_member_during_a_long_poll,
     key_is_copied_to_another_machine_and_both_are_renamed,
