@@ -125,13 +125,7 @@ impl AgentState {
 
     /// The format of the record, if it is intact and this version cannot read it.
     pub fn other_format(directory: &Path) -> Option<u32> {
-        #[derive(Deserialize)]
-        struct Header {
-            format: u32,
-        }
-        let text = fs::read(directory.join(FILE)).ok()?;
-        let header: Header = serde_json::from_slice(&text).ok()?;
-        (header.format != FORMAT).then_some(header.format)
+        other_format_in(&fs::read(directory.join(FILE)).ok()?)
     }
 
     /// Fails if the node has to be set up again, because its state is in another format.
@@ -249,11 +243,14 @@ impl AgentState {
             return Ok(unsaved.record.clone());
         }
         let Some(text) = text else { return Ok(Self::new()) };
-        let record: Self = serde_json::from_slice(ReservedFile::trim_padding(&text))?;
-        match record.format {
-            FORMAT => Ok(record),
-            other => Err(io::Error::other(format!("unknown format {other}"))),
-        }
+        let error = match serde_json::from_slice::<Self>(ReservedFile::trim_padding(&text)) {
+            Ok(record) if record.format == FORMAT => return Ok(record),
+            Ok(_) => io::Error::other("no format number"),
+            Err(error) => error.into(),
+        };
+        // During an upgrade, another version may have written the file since this process checked its format.
+        let Some(format) = other_format_in(&text) else { return Err(error) };
+        Err(io::Error::new(io::ErrorKind::Unsupported, format!("unknown format {format}")))
     }
 
     /// Replaces the file. If that fails, keeps the record in [`UNSAVED`], where [`Self::read`] finds it.
@@ -272,9 +269,18 @@ impl AgentState {
     }
 }
 
-/// Whether [`AgentState::read`] has failed on the content of the file, and not in a system call.
+fn other_format_in(text: &[u8]) -> Option<u32> {
+    #[derive(Deserialize)]
+    struct Header {
+        format: u32,
+    }
+    let header: Header = serde_json::from_slice(text).ok()?;
+    (header.format != FORMAT).then_some(header.format)
+}
+
+/// Whether [`AgentState::read`] has failed on invalid content, and not in a system call or on another format.
 fn is_damage(error: &io::Error) -> bool {
-    error.raw_os_error().is_none()
+    error.raw_os_error().is_none() && error.kind() != io::ErrorKind::Unsupported
 }
 
 fn lock(directory: &Path) -> io::Result<File> {
@@ -333,5 +339,26 @@ mod tests {
             || AgentState::update(dir.path(), |record| record.hook_paths.push("a".into())).unwrap();
         thread::scope(|scope| (0..4).for_each(|_| _ = scope.spawn(|| (0..10).for_each(|_| add()))));
         assert_eq!(AgentState::load(dir.path()).hook_paths.len(), 40);
+    }
+
+    #[test]
+    fn record_in_a_later_format_is_not_reset() {
+        let dir = tempfile::tempdir().unwrap();
+        for text in [r#"{"format": 99}"#, r#"{"format": 99, "memory": "later"}"#] {
+            fs::write(dir.path().join(FILE), text).unwrap();
+            assert!(AgentState::update(dir.path(), |record| record.has_rollouts = true).is_err());
+            assert_eq!(fs::read_to_string(dir.path().join(FILE)).unwrap(), text);
+        }
+    }
+
+    #[test]
+    fn fields_of_a_later_version_do_not_prevent_a_downgrade() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut later: serde_json::Value = serde_json::from_str(GOLDEN).unwrap();
+        later["later"] = true.into();
+        later["memory"]["later"] = true.into();
+        fs::write(dir.path().join(FILE), later.to_string()).unwrap();
+        let expected: AgentState = serde_json::from_str(GOLDEN).unwrap();
+        assert_eq!(AgentState::load(dir.path()), expected);
     }
 }

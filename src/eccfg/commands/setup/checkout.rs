@@ -108,7 +108,7 @@ fn create(
     let plan = working_copy.plan(&commits, MergeStrategy::Abort)?;
     working_copy.updater(&lock).apply(plan, Validators::default())?;
     let state = AgentState::with(AgentMemory::bootstrapped(checked_out(&working_copy)?, None));
-    AgentState::update(&paths.state, |record| *record = state)?;
+    state.store(&paths.state)?;
     let head_of = |name: &str| heads.iter().find(|head| head.name == name).cloned();
     Ok(working_copy.subclusters().into_iter().filter_map(head_of).collect())
 }
