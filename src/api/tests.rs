@@ -82,6 +82,23 @@ fn states_keep_their_names_and_unknown_ones_are_tolerated() {
 }
 
 #[test]
+fn unknown_audit_actions_and_token_permissions_are_shown_but_not_granted() {
+    let record = json!({
+        "serial": 1, "when": 0, "who": "admin", "account": null, "credential": "password",
+        "from": "192.0.2.1", "action": "later", "subcluster": null, "what": "changed something",
+    });
+    assert_round_trip::<AuditRecord>(&record, &record);
+    let token = json!({
+        "id": "1", "name": "ci", "account": "admin", "created_by": null, "valid": true,
+        "login": false, "permissions": ["later"], "role": "reader", "subclusters": [],
+        "created": 0, "expires": 1, "last_used": null,
+    });
+    assert_round_trip::<TokenStatus>(&token, &token);
+    let request = json!({ "name": "ci", "permissions": ["later"] });
+    assert!(serde_json::from_value::<TokenRequest>(request).is_err());
+}
+
+#[test]
 fn a_problem_keeps_its_format() {
     let missing = Problem::new(ErrorCode::NoSuchSubcluster, "subcluster \"west\" does not exist");
     let missing = Problem { subcluster: Some("west".into()), ..missing };

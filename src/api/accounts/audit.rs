@@ -94,7 +94,9 @@ pub struct AuditRecord {
     /// The client's address, or the host on which the command ran.
     pub from: String,
     /// The kind of action.
-    pub action: AuditAction,
+    // Text, so that eccfg can list the records of a later version.
+    #[schemars(with = "AuditAction")]
+    pub action: String,
     /// The affected subcluster, if there is one.
     pub subcluster: Option<String>,
     /// A sentence without a subject, such as `deleted account postmaster`. Its wording may change.
@@ -188,7 +190,7 @@ impl AuditQuery {
         let actor = record.account.as_deref().or(record.who.split(" (").next());
         self.overlaps(record.when, record.when)
             && self.before.is_none_or(|before| record.serial < before)
-            && self.action.is_none_or(|action| action == record.action)
+            && self.action.is_none_or(|action| <&str>::from(action) == record.action)
             && (self.subcluster.is_none() || self.subcluster == record.subcluster)
             && (self.account.is_none() || self.account.as_deref() == actor)
     }
@@ -215,7 +217,7 @@ mod tests {
             account: Some("postmaster".into()),
             credential: "token 0123".into(),
             from: "192.0.2.1".into(),
-            action: AuditAction::Commit,
+            action: "commit".into(),
             subcluster: Some("west".into()),
             what: "did\nthis".into(),
         }

@@ -109,7 +109,9 @@ pub struct TokenStatus {
     /// Whether the token is from `eccfg login`.
     pub login: bool,
     /// What the token may do besides reading, committing and controlling rollouts.
-    pub permissions: Vec<TokenPermission>,
+    // Text, so that eccfg can list the tokens of a later version.
+    #[schemars(with = "Vec<TokenPermission>")]
+    pub permissions: Vec<String>,
     /// The token's role, or the account's if that has fewer rights.
     pub role: String,
     /// The subclusters that the token is limited to. Empty means all.

@@ -190,7 +190,11 @@ fn status_of(token: &ApiToken, rights: &Rights, valid: bool) -> TokenStatus {
         created_by: token.other_creator().map(str::to_owned),
         valid,
         login: token.is_login,
-        permissions: TokenPermission::ALL.into_iter().filter(is_granted).collect(),
+        permissions: TokenPermission::ALL
+            .into_iter()
+            .filter(is_granted)
+            .map(|permission| permission.to_string())
+            .collect(),
         role: role.to_string(),
         subclusters,
         created: token.created,

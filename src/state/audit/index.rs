@@ -142,7 +142,7 @@ impl AuditIndex {
                 account: authority.account.clone(),
                 credential: authority.credential.to_string(),
                 from: authority.from.clone(),
-                action: event.action,
+                action: <&str>::from(event.action).to_owned(),
                 subcluster: event.subcluster.clone(),
                 what: event.what.clone(),
             };
