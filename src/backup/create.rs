@@ -60,7 +60,7 @@ pub fn create(layout: &Layout, cut: &Cut, to: impl Write) -> Result<BackupReport
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let mut writer = Writer::new(to, &layout.state(), now.as_secs() as i64)?;
     let format = ArchiveFormat {
-        format: state_format::FORMAT,
+        format: format_of(layout, cut)?,
         program: env!("CARGO_PKG_VERSION").into(),
         made: now.as_secs() as i64,
         member: member(layout)?,
@@ -106,6 +106,14 @@ fn lost_files(layout: &Layout, cut: &Cut) -> Result<Vec<String>, Error> {
         }
     }
     Ok(losses)
+}
+
+/// The cluster's format, so that the previous version can restore a backup from the middle of an upgrade.
+fn format_of(layout: &Layout, cut: &Cut) -> Result<u32, Error> {
+    match &cut.state {
+        Some(state) => Ok(state.format()),
+        None => state_format::current(layout).map_err(Error::file(&layout.state_format())),
+    }
 }
 
 fn member(layout: &Layout) -> Result<Option<ArchivedMember>, Error> {

@@ -1,6 +1,5 @@
 //! Extracts archives. Writes only allowlisted files, each at most once, into a private directory.
 
-use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, OpenOptions, Permissions};
 use std::io::{self, Read};
@@ -8,7 +7,7 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use ecconfigd_base::message::Message;
-use ecconfigd_base::state_format::FORMAT;
+use ecconfigd_base::state_format::{NEWEST_FORMAT, OLDEST_FORMAT};
 use ecconfigd_repository::SubclusterName;
 use serde::de::DeserializeOwned;
 use tar::{Archive, Entries, EntryType};
@@ -31,11 +30,13 @@ fn not_tar() -> Error {
 fn check_format(header: &serde_json::Value) -> Result<(), Error> {
     let Some(format) = header["format"].as_u64() else { return Ok(()) };
     let program = header["program"].as_str().unwrap_or("?").escape_debug().to_string();
-    match format.cmp(&FORMAT.into()) {
-        Ordering::Less => Err(Error::Older { format }),
-        Ordering::Equal => Ok(()),
-        Ordering::Greater => Err(Error::Newer { format, program }),
+    if format < u64::from(OLDEST_FORMAT) {
+        return Err(Error::Older { format });
     }
+    if format > u64::from(NEWEST_FORMAT) {
+        return Err(Error::Newer { format, program });
+    }
+    Ok(())
 }
 
 /// An archive whose header file has been read.
@@ -47,7 +48,7 @@ pub(super) struct Reader<'a, R: Read> {
 }
 
 impl<'a, R: Read> Reader<'a, R> {
-    /// Reads the header file. Fails if the input is not a backup or has another format.
+    /// Reads the header file. Fails if the input is not a backup or has an unsupported format.
     pub(super) fn new(archive: &'a mut Archive<R>) -> Result<Self, Error> {
         // Each entry's header holds its name and length. Extensions that override them are rejected as unknown entry
         // types.

@@ -58,6 +58,7 @@ pub fn restore(
     let mut archive = Archive::new(from);
     let reader = Reader::new(&mut archive)?;
     check_mode(mode, &reader.format, host)?;
+    let format = reader.format.format;
 
     let unfinished = state.join(UNFINISHED);
     fs::create_dir(&unfinished).map_err(Error::file(&unfinished))?;
@@ -69,7 +70,7 @@ pub fn restore(
     let summaries = restored?;
 
     // The files are moved one at a time, and the next start must accept the directory in order to finish that.
-    state_format::record(layout).map_err(Error::file(&layout.state_format()))?;
+    state_format::record(layout, format).map_err(Error::file(&layout.state_format()))?;
     let extracted = state.join(EXTRACTED);
     fs::rename(&unfinished, &extracted)
         .and_then(|()| sync_dir(&state))

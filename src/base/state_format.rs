@@ -1,18 +1,25 @@
-//! The format number of a state directory.
+//! The formats that this version supports, and the format number of a state directory.
 //!
-//! One number covers everything that a server stores, its backups and its messages to other members. Every program
-//! checks it before it writes to the directory, so that data in another format is never misread or overwritten.
+//! One number covers everything that a server stores, its backups and its messages to other members. It belongs to
+//! the cluster, not to the program, and the directory has a copy. Every program checks that copy before it writes, so
+//! that data in an unsupported format is never misread or overwritten.
 
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::PathBuf;
 
+use serde::{Deserialize, Deserializer, de};
+
 use crate::files;
 use crate::layout::Layout;
 use crate::message::{Message, ToMessage};
 
-/// The format that this version reads and writes.
-pub const FORMAT: u32 = 13;
+/// The oldest format that this version reads and writes.
+pub const OLDEST_FORMAT: u32 = 13;
+/// The newest format that this version reads and writes. A new server starts with it.
+pub const NEWEST_FORMAT: u32 = 14;
+/// The format of a state or a member that names none. Format 14 adds the number, and the entry that raises it.
+pub const IMPLICIT_FORMAT: u32 = 13;
 
 /// Names that exist only once a server has run or a backup was restored. Both record the format first. Repositories,
 /// accounts and certificates are not listed, because an administrator or a takeover may supply them before the first
@@ -69,7 +76,7 @@ impl ToMessage for StateFormatError {
                     .because(source)
                     .note("nothing was changed")
                     .hint(format!(
-                        "if this version wrote the directory, run `echo {FORMAT} >{}`",
+                        "if this version wrote the directory, run `echo {NEWEST_FORMAT} >{}`",
                         file.display()
                     ))
             }
@@ -77,7 +84,7 @@ impl ToMessage for StateFormatError {
     }
 }
 
-/// Checks that the state directory has this version's format, or that no server has used it yet. Writes nothing.
+/// Checks that the state directory has a supported format, or that no server has used it yet. Writes nothing.
 ///
 /// # Errors
 /// If it has another format, or the format file is unreadable.
@@ -93,8 +100,8 @@ pub fn check(layout: &Layout) -> Result<(), StateFormatError> {
         return Ok(());
     }
     match read(layout) {
-        Ok(FORMAT) => Ok(()),
-        Ok(format) if format > FORMAT => Err(StateFormatError::Newer { state, format }),
+        Ok(OLDEST_FORMAT..=NEWEST_FORMAT) => Ok(()),
+        Ok(format) if format > NEWEST_FORMAT => Err(StateFormatError::Newer { state, format }),
         Ok(_) => Err(StateFormatError::Older { state }),
         Err(source) => Err(StateFormatError::Unreadable { file, source }),
     }
@@ -105,11 +112,26 @@ fn read(layout: &Layout) -> io::Result<u32> {
     text.trim().parse().map_err(io::Error::other)
 }
 
-/// Durably records the format in a directory that has passed [`check`]. The caller must hold the server's lock.
-pub fn record(layout: &Layout) -> io::Result<()> {
-    let file = layout.state_format();
-    if file.exists() {
+/// The format of a directory that has passed [`check`]. It is the newest if no server has used the directory yet.
+pub fn current(layout: &Layout) -> io::Result<u32> {
+    Ok(files::if_present(read(layout))?.unwrap_or(NEWEST_FORMAT))
+}
+
+/// Durably records a format in a directory that has passed [`check`]. The caller must hold the server's lock.
+pub fn record(layout: &Layout, format: u32) -> io::Result<()> {
+    // A server must be able to start on a full disk.
+    if read(layout).is_ok_and(|recorded| recorded == format) {
         return Ok(());
     }
-    files::replace(&file, &format!("{FORMAT}\n"), 0o644, None)
+    files::replace(&layout.state_format(), &format!("{format}\n"), 0o644, None)
+}
+
+/// Deserializes a format number, and fails if it is too new. The entry or snapshot that contains it is then as
+/// unreadable as an unknown command, so this version never stores, acknowledges or applies it.
+pub fn deserialize_known<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u32, D::Error> {
+    let format = u32::deserialize(deserializer)?;
+    if format > NEWEST_FORMAT {
+        return Err(de::Error::custom(format!("format {format} needs a newer ecconfigd")));
+    }
+    Ok(format)
 }

@@ -21,7 +21,7 @@ use tokio::time::timeout;
 
 use super::health::{self, ServerHealth};
 use super::member::Member;
-use super::membership::{ClusterMembers, Introduction, admit, bootstrap, clocks};
+use super::membership::{ClusterMembers, Introduction, admit, bootstrap, clocks, format};
 use super::proposal::submit::{self, submit};
 use super::start::LogConfig;
 use super::status::{LogStatus, warning};
@@ -95,6 +95,7 @@ impl Log {
         member.spawn("account copy", accounts::copy_loop(member.clone()));
         member.spawn("node key copy", node_keys::copy_loop(member.clone()));
         member.spawn("secret keys", secret_keys::sync_loop(member.clone()));
+        member.spawn_finite("format", format::raise_loop(member.clone()));
         Ok(Self { config, member, started: Instant::now(), converting: Mutex::default() })
     }
 

@@ -27,6 +27,8 @@ pub enum Effect {
     ReportDropped(Notification),
     /// Write these records to the audit log.
     AppendAudit(AuditAppend),
+    /// Record this format in the state directory.
+    RecordFormat(u32),
 }
 
 /// Applies the entry at this log index. `time` is the leader's when it appended the entry. Unless the outcome is
@@ -159,6 +161,10 @@ fn change(
         Command::AdmitMember { name, key } => state.admissions.admit(name.clone(), key.clone()),
         Command::RemoveMember { name } => state.admissions.admit(name.clone(), String::new()),
         Command::AnnounceMember { key, id } => state.admissions.announced(key, *id),
+        Command::RaiseFormat { format } => {
+            state.raise_format(*format);
+            return Ok(vec![Effect::RecordFormat(state.format())]);
+        }
     }
     Ok(Vec::new())
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use ecconfigd_accounts::{AccountChange, AccountEdit};
 use ecconfigd_base::message::{Message, ToMessage};
+use ecconfigd_base::state_format::{self, IMPLICIT_FORMAT};
 use ecconfigd_fleet::rollout::{ChangeOptions, TrafficSeries};
 use ecconfigd_git::refs::RefNameConflict;
 use serde::{Deserialize, Serialize};
@@ -90,9 +91,38 @@ pub enum Command {
         /// The ID of the server's new log.
         id: u64,
     },
+    /// Raises the cluster's format. The leader appends it once every member supports that format.
+    RaiseFormat {
+        /// The new format.
+        #[serde(deserialize_with = "state_format::deserialize_known")]
+        format: u32,
+    },
 }
 
 impl Command {
+    /// The format that a member must support to read and apply this command.
+    pub fn required_format(&self) -> u32 {
+        // There is no wildcard, so that a new command has to name its format.
+        match self {
+            Self::ChangeSubclusters { .. }
+            | Self::DeleteSubcluster { .. }
+            | Self::AdoptRepository { .. }
+            | Self::ChangeAccount(_)
+            | Self::ChangeNodeKeys(_)
+            | Self::ChangeJoinTokens(_)
+            | Self::ChangeApiTokens(_)
+            | Self::ChangeSecretKeys(_)
+            | Self::RecordAudit
+            | Self::ChangeNotifications(_)
+            | Self::RecordTraffic(_)
+            | Self::Expire { .. }
+            | Self::AdmitMember { .. }
+            | Self::RemoveMember { .. }
+            | Self::AnnounceMember { .. } => IMPLICIT_FORMAT,
+            Self::RaiseFormat { format } => *format,
+        }
+    }
+
     /// The changes of a [`Command::ChangeSubclusters`]; empty for other commands.
     pub fn subcluster_changes(&self) -> &[SubclusterChange] {
         match self {

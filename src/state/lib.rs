@@ -12,6 +12,7 @@
 //! | `changes` | the record of each change |
 //! | `waiting` | proposals and scheduled changes, and what can happen to them |
 //! | `apply` | what each command does |
+//! | `format` | when the cluster's format is raised |
 //! | `state`, `table` | the state, and the rows in which it is stored |
 //! | the other files | parts of the state with their own rules |
 //!
@@ -30,6 +31,7 @@ mod clock;
 mod command;
 mod credentials;
 mod deleted;
+mod format;
 mod outbox;
 mod pushers;
 mod request;
@@ -57,6 +59,7 @@ pub use credentials::node_keys::{
 pub use credentials::{Creator, Credential};
 pub use deleted::{DeletedSubcluster, RETENTION_DAYS};
 pub use ecconfigd_fleet::rollout::{ChangeOptions, ChangePart};
+pub use format::{FormatSupport, format_rejection, next_format};
 pub use outbox::{Notification, Observation, Outbox, OutboxChange};
 pub use pushers::{MAX_PUSHERS, PUSHER_BYTES, Pushers};
 pub use request::{LogRequest, Outcomes, RequestId};

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use ecconfigd_accounts::StoredAccount;
+use ecconfigd_base::state_format::IMPLICIT_FORMAT;
 use ecconfigd_git::protocol::Id;
 use serde::{Deserialize, Serialize};
 
@@ -17,6 +18,7 @@ use crate::{
 };
 
 const EPOCH: &str = "epoch";
+const FORMAT: &str = "format";
 const RULES: &str = "rules";
 const CHANGES: &str = "changes";
 const PROPOSALS: &str = "proposals";
@@ -175,6 +177,19 @@ impl State {
     pub fn begin_epoch(&mut self, random: u64) {
         // JSON numbers are exact up to 53 bits, and 0 means that no epoch is set.
         self.origin.insert(EPOCH.to_owned(), (random >> 11).max(1));
+    }
+
+    /// The cluster's format. See [`ecconfigd_base::state_format`].
+    pub fn format(&self) -> u32 {
+        let Some(&format) = self.generations.get(FORMAT) else { return IMPLICIT_FORMAT };
+        u32::try_from(format).unwrap_or(u32::MAX)
+    }
+
+    /// Raises [`Self::format`], and never lowers it.
+    pub fn raise_format(&mut self, format: u32) {
+        if format > self.format() {
+            self.generations.insert(FORMAT.to_owned(), format.into());
+        }
     }
 
     /// Increases whenever the rules in `global` may have changed.

@@ -245,6 +245,11 @@ impl Machines {
         self.all[number].start(arguments, &[]);
     }
 
+    /// Starts a stopped server that does not raise the cluster's format.
+    pub fn start_with_format_held(&mut self, number: usize) {
+        self.all[number].start(&[], &shortened("FORMAT_INTERVAL", Duration::from_secs(3600)));
+    }
+
     /// Starts a stopped server whose system clock is ahead by this many seconds. Requires libfaketime.
     pub fn start_ahead(&mut self, number: usize, seconds: u64) {
         // The dynamic linker expands $LIB.
@@ -338,5 +343,6 @@ fn options(port: u16, base: fn() -> Options) -> Options {
     let mut options = Options { arguments, ..base() };
     // The leader makes one membership change per interval, and forming a cluster takes several.
     options.environment.extend(shortened("MEMBERSHIP_INTERVAL", Duration::from_millis(250)));
+    options.environment.extend(shortened("FORMAT_INTERVAL", Duration::from_millis(100)));
     options
 }

@@ -15,6 +15,7 @@ mod deleted_subclusters;
 mod disks;
 mod failover;
 mod fleet;
+mod format;
 mod joining;
 mod joint_push;
 mod large_push;

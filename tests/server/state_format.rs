@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use ecconfigd_base::state_format::FORMAT;
+use ecconfigd_base::state_format::{NEWEST_FORMAT, OLDEST_FORMAT};
 use flate2::Crc;
 use redb::{Database, ReadableTable, TableDefinition};
 
@@ -54,10 +54,10 @@ fn stopped_server() -> Server {
 fn no_command_changes_a_state_directory_in_another_format() {
     let server = stopped_server();
     let file = server.state("format");
-    assert_eq!(fs::read_to_string(&file).unwrap(), format!("{FORMAT}\n"));
+    assert_eq!(fs::read_to_string(&file).unwrap(), format!("{NEWEST_FORMAT}\n"));
     for (content, expected) in [
-        (Some((FORMAT + 1).to_string()), "newer ecconfigd"),
-        (Some((FORMAT - 1).to_string()), "are plain git"),
+        (Some((NEWEST_FORMAT + 1).to_string()), "newer ecconfigd"),
+        (Some((OLDEST_FORMAT - 1).to_string()), "are plain git"),
         (Some(String::new()), "cannot read the format number"),
         (None, "are plain git"),
     ] {
@@ -135,7 +135,9 @@ fn backup_in_another_format_is_not_restored() {
     fs::remove_dir_all(server.state("")).unwrap();
     let backups = server.root.join("backups");
     fs::create_dir(&backups).unwrap();
-    for (format, expected) in [(FORMAT - 1, "older format"), (FORMAT + 1, "newer ecconfigd")] {
+    for (format, expected) in
+        [(OLDEST_FORMAT - 1, "older format"), (NEWEST_FORMAT + 1, "newer ecconfigd")]
+    {
         let header = format!(r#"{{"format": {format}, "program": "99.0.0"}}"#);
         let mut entry = tar::Header::new_ustar();
         entry.set_size(header.len() as u64);

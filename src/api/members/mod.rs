@@ -4,6 +4,7 @@ mod certificate;
 
 use std::fmt;
 
+use ecconfigd_base::state_format::IMPLICIT_FORMAT;
 use ecconfigd_base::time::duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -27,6 +28,9 @@ pub struct MemberList {
     pub members: Vec<MemberStatus>,
     /// Servers that have been admitted but have not joined.
     pub admitted: Vec<Admitted>,
+    /// The cluster format, which every member must support.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub format: Option<u32>,
 }
 
 /// Clocks that differ by more than this many seconds are reported, and do not confirm each other.
@@ -80,6 +84,9 @@ pub enum MemberRole {
 pub struct SelfReportedStatus {
     /// The ecconfigd version, such as `1.0.0+7db2718`.
     pub version: String,
+    /// The newest cluster format that this version supports.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub newest_format: Option<u32>,
     /// The index of the last log entry.
     pub log: u64,
     /// The index of the last applied entry.
@@ -95,6 +102,13 @@ pub struct SelfReportedStatus {
     /// Why the member cannot serve clients normally.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub impairment: Option<Impairment>,
+}
+
+impl SelfReportedStatus {
+    /// The newest format that the member supports, even if it does not report one.
+    pub fn supported_format(&self) -> u32 {
+        self.newest_format.unwrap_or(IMPLICIT_FORMAT)
+    }
 }
 
 impl MemberStatus {
@@ -159,6 +173,25 @@ impl MemberStatus {
 }
 
 impl MemberList {
+    /// The cluster's format, and the members that are too old for it or keep it from being raised.
+    fn formats(&self) -> Vec<String> {
+        let Some(format) = self.format else { return Vec::new() };
+        let supported = self
+            .members
+            .iter()
+            .filter_map(|member| Some((&member.name, member.own.as_ref()?.supported_format())));
+        let newest = supported.clone().map(|(_, own)| own).max().unwrap_or(format);
+        let mut lines = vec![format!("The cluster format is {format}.")];
+        for (name, own) in supported {
+            if own < format {
+                lines.push(format!("{name}: too old to receive changes; upgrade ecconfigd there"));
+            } else if own < newest {
+                lines.push(format!("{name}: needs an upgrade for format {newest}"));
+            }
+        }
+        lines
+    }
+
     /// One line if all reachable members run the same version, otherwise one line per member.
     fn versions(&self) -> Vec<String> {
         let versions = self
@@ -196,6 +229,7 @@ impl fmt::Display for MemberList {
             }
         }
         details.extend(self.versions());
+        details.extend(self.formats());
 
         let widths = column_widths(&rows);
         for row in &rows {
@@ -343,6 +377,7 @@ mod tests {
         let own = version.map(|version| SelfReportedStatus {
             time: 0,
             version: version.into(),
+            newest_format: None,
             log: 41,
             applied: 41,
             witness: false,
@@ -387,7 +422,7 @@ mod tests {
             "m0: ecconfigd 1.1.0",
             "m2: ecconfigd 1.0.0",
         ];
-        assert_eq!(MemberList { members, admitted }.to_string(), expected.join("\n"));
+        assert_eq!(MemberList { members, admitted, format: None }.to_string(), expected.join("\n"));
     }
 
     #[test]
@@ -405,9 +440,25 @@ mod tests {
     fn long_addresses_move_below_the_table() {
         let name = "config1.frankfurt.example.com";
         let members = vec![member(name, MemberRole::Leader, Some("1.1.0"))];
-        let table = MemberList { members, admitted: Vec::new() }.to_string();
+        let table = MemberList { members, ..MemberList::default() }.to_string();
         assert!(table.lines().all(|line| line.len() <= TABLE_WIDTH), "{table}");
         assert!(table.contains(&format!("{name}  (below)  leader")), "{table}");
         assert!(table.contains(&format!("{name}: address {name}:2027\n")), "{table}");
+    }
+
+    #[test]
+    fn table_names_the_members_to_upgrade() {
+        for (format, advice) in [
+            (13, "m1: needs an upgrade for format 14"),
+            (14, "m1: too old to receive changes; upgrade ecconfigd there"),
+        ] {
+            let mut upgraded = member("m0", MemberRole::Leader, Some("1.1.0"));
+            upgraded.own.as_mut().unwrap().newest_format = Some(14);
+            let members = vec![upgraded, member("m1", MemberRole::Follower, Some("1.0.0"))];
+            let table =
+                MemberList { members, admitted: Vec::new(), format: Some(format) }.to_string();
+            let expected = format!("The cluster format is {format}.\n{advice}");
+            assert!(table.ends_with(&expected), "{table}");
+        }
     }
 }

@@ -7,6 +7,7 @@ use ecconfigd_api::{Impairment, MemberList, MemberStatus};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::message::Message;
 use ecconfigd_base::print::{self, OutputFormat};
+use ecconfigd_base::state_format;
 use ecconfigd_eccfg::Printer;
 use ecconfigd_momentum::is_node_name;
 use ecconfigd_replication::{self as replication, RecoveryError};
@@ -47,9 +48,10 @@ pub(crate) fn members(
     }
     let admitted = client(args).admitted()?;
     let all_healthy = members.iter().all(|member| member.problem().is_none());
+    let list = MemberList { members, admitted, format: state_format::current(&layout).ok() };
     match format {
-        OutputFormat::Json => printer.print_json(&MemberList { members, admitted }),
-        OutputFormat::Text => print::line(MemberList { members, admitted }),
+        OutputFormat::Json => printer.print_json(&list),
+        OutputFormat::Text => print::line(list),
     }
     Ok(if all_healthy { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

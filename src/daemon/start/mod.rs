@@ -67,7 +67,8 @@ impl OpenedState {
     pub(crate) fn with_lock(args: &Args, lock: ServerLock) -> Result<Self, Failure> {
         let layout = args.layout();
         check_log_is_readable(&layout).map_err(Failure::config)?;
-        state_format::record(&layout)
+        state_format::current(&layout)
+            .and_then(|format| state_format::record(&layout, format))
             .map_err(|error| Failure::cannot_write(&layout.state_format(), &error))?;
         backup::complete_restore(&layout)?;
         first_start::move_repositories_aside(&layout)?;

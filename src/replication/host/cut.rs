@@ -116,6 +116,7 @@ impl Cut {
     }
 
     fn with_state(mut self, state: State) -> io::Result<Self> {
+        self.files.insert("format".into(), format!("{}\n", state.format()));
         self.files.insert("accounts".into(), AccountsFile::text(&state.accounts.clone().into()));
         self.files.insert("node-keys".into(), serde_json::to_string(&CredentialsCopy::of(&state))?);
         self.files.insert("initial-state".into(), serde_json::to_string(&state)?);

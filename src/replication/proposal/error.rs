@@ -19,7 +19,7 @@ pub enum Error {
     /// The replicated state rejected the update of one ref.
     #[error(transparent)]
     RejectedRef(Rejection),
-    /// A server cannot be admitted or removed. The reason is shown to clients.
+    /// A server cannot be admitted or removed, or a member is too old for a change. The reason is shown to clients.
     RejectedMembership(Message),
     /// The rules forbid an import from Subversion. The reason is shown to clients.
     RejectedImport(Message),

@@ -27,7 +27,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::entry::{CommandResult, Proposal, Submission};
 use crate::member::{Member, MembershipEntry};
-use crate::membership::clocks;
+use crate::membership::{clocks, format};
 use crate::raft::MemberInfo;
 use crate::sync::standalone::{adopt_blocking, adopt_if_changed_manually};
 use crate::transport::{FORWARD, LinkPurpose, PROPOSE, PeerError, Propose, Proposed};
@@ -94,6 +94,7 @@ pub(crate) fn propose(
     let large_packs = attach_packs(local, &mut proposal, quarantines)?;
 
     let committed = async {
+        format::require(local, proposal.request.command.required_format()).await?;
         // The packs go first. A committed entry whose pack is lost with this member would block all later entries.
         for pack in large_packs {
             send_pack_to_quorum(local, pack).await?;
@@ -221,6 +222,7 @@ pub(crate) async fn submit(
     submission: Submission,
     command: Command,
 ) -> Result<(), Error> {
+    format::require(local, command.required_format()).await?;
     let proposal = new_proposal(local, submission, command)?;
     let authority = proposal.request.authority.clone();
     let events = proposal.request.events.clone();

@@ -169,6 +169,11 @@ impl StateMachine {
                 };
                 self.retry(proposal, None, attempt, work).await.map(|()| None)
             }
+            Effect::RecordFormat(format) => {
+                // After a crash before this write, the entry itself keeps an older version out (`log::newer`).
+                let work = move |this: &Self| Ok(this.record_format(format)?);
+                self.retry(proposal, None, attempt, work).await.map(|()| None)
+            }
             Effect::ReportDropped(notification) => {
                 tracing::error!(
                     "dropped the notification to {} about event {}: too many notifications are \

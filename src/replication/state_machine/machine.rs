@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::metrics::METRICS;
-use ecconfigd_base::state_format::FORMAT;
+use ecconfigd_base::state_format;
 use ecconfigd_base::tunable::Tunable;
 use ecconfigd_changes::{ConfigStore, stored_overrides};
 use ecconfigd_repository::repair;
@@ -50,6 +50,7 @@ pub(crate) enum ApplyObstacle {
 /// The parts of this server that are modified by applying entries.
 #[derive(Clone)]
 pub(crate) struct StateMachine {
+    pub(crate) layout: Arc<Layout>,
     pub(crate) store: Arc<ConfigStore>,
     pub(crate) audit: Arc<AuditFiles>,
     pub(crate) inbox: Arc<Inbox>,
@@ -78,6 +79,7 @@ impl StateMachine {
     ) -> Self {
         store.set_deleted(&state.current());
         Self {
+            layout: layout.clone().into(),
             store,
             audit: AuditFiles::new(layout.audit()).into(),
             inbox: log.inbox.clone(),
@@ -179,14 +181,23 @@ impl StateMachine {
         Ok(result)
     }
 
+    /// Copies the cluster's format to the state directory. Blocks.
+    pub(super) fn record_format(&self, format: u32) -> io::Result<()> {
+        self.state.with_reserve(|| state_format::record(&self.layout, format))
+    }
+
     fn snapshot(&self) -> RaftSnapshot {
         let AppliedState { applied, membership, state } = (*self.state.current()).clone();
         let meta = SnapshotMeta { last_log_id: applied, last_membership: membership };
-        RaftSnapshot { meta, snapshot: SnapshotManifest { format: FORMAT, state } }
+        RaftSnapshot { meta, snapshot: SnapshotManifest { format: state.format(), state } }
     }
 
     /// Installs a snapshot whose objects have already been fetched. Blocks.
     fn install(&self, meta: SnapshotMeta, state: State) -> io::Result<()> {
+        // The number goes first, so that an older version never opens newer data. It falls if a new server joins a
+        // cluster in the middle of an upgrade.
+        self.record_format(state.format())?;
+
         let subclusters = state.subcluster_states();
         // The repositories change one by one, and readers must not see half of a joint commit.
         let names = subclusters.iter().map(|subcluster| subcluster.name.as_str());

@@ -3,6 +3,7 @@
 use std::io;
 use std::ops::Deref;
 
+use ecconfigd_base::state_format;
 use ecconfigd_state::State;
 use serde::{Deserialize, Serialize};
 
@@ -26,7 +27,8 @@ pub(crate) struct AppliedState {
 /// snapshot is installed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SnapshotManifest {
-    /// See [`ecconfigd_base::state_format`].
+    /// The format of `state`. It comes first, so that a member that is too old fails on the number.
+    #[serde(deserialize_with = "state_format::deserialize_known")]
     pub(crate) format: u32,
     pub(crate) state: State,
 }

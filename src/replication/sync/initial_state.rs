@@ -7,6 +7,7 @@ use ecconfigd_accounts::AccountsFile;
 use ecconfigd_base::audit::AuditNotes;
 use ecconfigd_base::files;
 use ecconfigd_base::message::io_error;
+use ecconfigd_base::state_format;
 use ecconfigd_base::time::unix_now;
 use ecconfigd_changes::SnapshotOverrides;
 use ecconfigd_repository::{RemovedRepository, Store, SubclusterName, browse};
@@ -54,6 +55,7 @@ pub(crate) fn load(local: &Member) -> io::Result<State> {
 /// Builds a state from the files that mirror it, for a new installation or a server that has lost its log.
 fn from_copies(local: &Member) -> io::Result<State> {
     let mut state = State::default();
+    state.raise_format(state_format::current(&local.layout)?);
     let accounts = AccountsFile::of(&local.layout);
     state.accounts = accounts.read().map_err(io_error)?.into();
     if state.accounts.is_empty() {

@@ -34,7 +34,9 @@ impl StoreBuilder<Types, LogStore, StateMachine, TempDir> for Builder {
         let store = Arc::new(ConfigStore::open(repositories).unwrap());
         let state = Arc::new(StateStore::open(database, 1, Vec::new()).unwrap());
         let peers = Arc::new(Peers::new(tls, String::new(), dir.path().to_owned(), Arc::default()));
-        let machine = StateMachine::new(&Layout::new(dir.path()), &log, store, state, peers);
+        let layout = Layout::new(dir.path());
+        std::fs::create_dir_all(layout.state()).unwrap();
+        let machine = StateMachine::new(&layout, &log, store, state, peers);
         Ok((dir, log, machine))
     }
 }

@@ -1,5 +1,7 @@
 //! Authorizes requests by the key of their connection.
 
+use std::sync::Once;
+
 use ecconfigd_tls::KeyId;
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
@@ -61,6 +63,9 @@ impl<'a> AuthorizedRequest<'a> {
         let body = body.map_err(|error| (StatusCode::BAD_REQUEST, error.to_string()))?;
         self.check()?;
         serde_json::from_slice(&body.to_bytes()).map_err(|error| {
+            if error.is_data() && [APPEND, SNAPSHOT].contains(&self.path()) {
+                log_newer_leader();
+            }
             (StatusCode::BAD_REQUEST, format!("unsupported request format: {error}"))
         })
     }
@@ -78,6 +83,17 @@ impl<'a> AuthorizedRequest<'a> {
             "the client's key does not belong to a member of this cluster".into(),
         ))
     }
+}
+
+/// Logs only once, because the leader retries until this process is replaced. The parser's error is left out, because
+/// it may quote a password hash.
+fn log_newer_leader() {
+    static LOGGED: Once = Once::new();
+    LOGGED.call_once(|| {
+        tracing::error!(
+            "cannot catch up with the leader because it runs a newer ecconfigd; upgrade this server"
+        );
+    });
 }
 
 fn may_request(right: KeyRight, is_own: bool, path: &str) -> bool {

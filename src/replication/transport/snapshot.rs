@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use ecconfigd_base::state_format::FORMAT;
 use ecconfigd_repository::Error;
 use ecconfigd_state::SubclusterState;
 use openraft::Snapshot;
@@ -23,12 +22,6 @@ pub(super) async fn receive_snapshot(
     sent: SnapshotRequest,
 ) -> Result<Vote, String> {
     let SnapshotRequest { vote, meta, manifest } = sent;
-    if manifest.format > FORMAT {
-        let text = "cannot catch up with the leader because it runs a newer ecconfigd; upgrade this server";
-        tracing::error!("{text}");
-        return Err(text.into());
-    }
-
     let own_vote = local.raft.with_raft_state(|state| *state.vote_ref()).await;
     let own_vote = own_vote.map_err(|error| error.to_string())?;
     // The sender has been deposed, so openraft would reject the snapshot after the whole fetch.

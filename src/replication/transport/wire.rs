@@ -1,7 +1,7 @@
 //! The paths, bodies and size limits of requests between members. `tests/formats` pins them.
 //!
-//! The paths of requests that add a member or change its log begin with the format number. A server with another
-//! format does not recognize them, and so cannot participate.
+//! The paths of requests that add a member or change its log begin with the format that introduced them. They do not
+//! follow the cluster's format, because members must reach each other before, during and after a raise.
 
 use std::collections::BTreeSet;
 use std::io;

@@ -12,7 +12,8 @@ pub(crate) async fn list(call: Call<'_>) -> HandlerResult {
     let app = call.app;
     let members = app.log.members().statuses().await;
     let admitted = app.log.members().admitted();
-    Ok(json::ok(&MemberList { members, admitted }))
+    let format = Some(app.log.state().format());
+    Ok(json::ok(&MemberList { members, admitted, format }))
 }
 
 pub(crate) async fn admit(call: Call<'_>) -> HandlerResult {

@@ -138,6 +138,9 @@ fn of_command(state: &State, command: &Command) -> Option<AuditEvent> {
         Command::RemoveMember { name } => {
             AuditEvent::new(AuditAction::Member, format!("removed member {name} from the cluster"))
         }
+        Command::RaiseFormat { format } => {
+            AuditEvent::new(AuditAction::Member, format!("raised the cluster format to {format}"))
+        }
         Command::ChangeSubclusters { .. }
         | Command::RecordAudit
         | Command::Expire { .. }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use ecconfigd_accounts::{AccountChange, AccountEdit};
 use ecconfigd_api::Event;
+use ecconfigd_base::state_format::{NEWEST_FORMAT, OLDEST_FORMAT};
 use ecconfigd_fleet::rollout::RolloutState;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_git::refs::{Author, BOOT, RefUpdate};
@@ -154,6 +155,7 @@ fn command() -> impl Strategy<Value = Command> {
         (one_of(HOSTS), one_of(WORDS)).prop_map(|(name, key)| Command::AdmitMember { name, key }),
         one_of(HOSTS).prop_map(|name| Command::RemoveMember { name }),
         (one_of(WORDS), 0..3_u64).prop_map(|(key, id)| Command::AnnounceMember { key, id }),
+        (OLDEST_FORMAT..=NEWEST_FORMAT).prop_map(|format| Command::RaiseFormat { format }),
     ];
     prop_oneof![
         16 => (vec(subcluster_change(), 1..3), one_of(HOSTS))
@@ -240,7 +242,7 @@ proptest! {
                         prop_assert!(!(refs.contains_key(REFS[1]) && refs.contains_key(REFS[2])));
                     }
                     Effect::RemoveRepository(name) => drop(repositories.remove(&name)),
-                    Effect::ReportDropped(_) | Effect::AppendAudit(_) => {}
+                    Effect::ReportDropped(_) | Effect::AppendAudit(_) | Effect::RecordFormat(_) => {}
                 }
             }
             for name in SUBCLUSTERS {

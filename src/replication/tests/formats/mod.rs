@@ -1,6 +1,6 @@
 //! One sample of each format: entries, rows, snapshots and member messages.
 //!
-//! If a sample has to change, the format has changed. Raise [`FORMAT`] and the number in the paths of `wire`.
+//! If a sample has to change, the format has changed. See "Formats" in docs/architecture.md.
 //! `UPDATE=1` rewrites the snapshot and the rows, which follow from the entries.
 
 use std::collections::{BTreeSet, HashSet};
@@ -8,8 +8,8 @@ use std::mem::discriminant;
 use std::path::Path;
 use std::{env, fs};
 
-use ecconfigd_base::state_format::FORMAT;
-use ecconfigd_state::{State, apply};
+use ecconfigd_base::state_format::{NEWEST_FORMAT, OLDEST_FORMAT};
+use ecconfigd_state::{Command, State, apply};
 
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest, VoteResponse};
 use serde::Serialize;
@@ -53,7 +53,7 @@ fn entries_round_trip() {
     ENTRIES.lines().for_each(|line| assert_eq!(rewritten::<Proposal>(line), line));
     let kinds: HashSet<_> =
         entries(ENTRIES).iter().map(|entry| discriminant(&entry.request.command)).collect();
-    assert_eq!(kinds.len(), 15);
+    assert_eq!(kinds.len(), 16);
 }
 
 #[test]
@@ -77,16 +77,42 @@ fn entries_refer_to_their_packs() {
 
 #[test]
 fn snapshot_round_trips() {
-    let snapshot = SnapshotManifest { format: FORMAT, state: final_state() };
+    let snapshot = SnapshotManifest { format: NEWEST_FORMAT, state: final_state() };
     let json = serde_json::to_string_pretty(&snapshot).unwrap() + "\n";
     assert_matches_sample("snapshot.json", &json);
     assert_eq!(serde_json::from_str::<SnapshotManifest>(&json).unwrap(), snapshot);
 }
 
+/// The sample was written by the previous version, and `UPDATE=1` leaves it alone.
 #[test]
-fn paths_begin_with_the_format_number() {
+fn state_is_that_of_the_previous_version_until_the_format_is_raised() {
+    const PREVIOUS: &str = include_str!("previous-snapshot.json");
+    let mut state = State::default();
+    for (index, entry) in (1..).zip(entries(ENTRIES)) {
+        if entry.request.command == (Command::RaiseFormat { format: OLDEST_FORMAT + 1 }) {
+            break;
+        }
+        assert!(entry.request.command.required_format() <= OLDEST_FORMAT);
+        state = apply(&state, index, entry.time, &entry.request).0;
+    }
+    let snapshot = SnapshotManifest { format: state.format(), state };
+    assert_eq!(serde_json::to_string_pretty(&snapshot).unwrap() + "\n", PREVIOUS);
+    assert_eq!(serde_json::from_str::<SnapshotManifest>(PREVIOUS).unwrap(), snapshot);
+}
+
+#[test]
+fn entry_and_snapshot_with_a_later_format_are_unreadable() {
+    let format = NEWEST_FORMAT + 1;
+    let command = serde_json::json!(Command::RaiseFormat { format });
+    assert!(serde_json::from_value::<Command>(command).is_err());
+    let snapshot = serde_json::json!(SnapshotManifest { format, state: final_state() });
+    assert!(serde_json::from_value::<SnapshotManifest>(snapshot).is_err());
+}
+
+#[test]
+fn paths_begin_with_the_format_that_introduced_them() {
     for path in [APPEND, PRE_VOTE, VOTE, SUCCESSOR, SNAPSHOT, PROPOSE, FORWARD, ANNOUNCE] {
-        assert!(path.starts_with(&format!("/v{FORMAT}/")), "{path}");
+        assert!(path.starts_with("/v13/"), "{path}");
     }
 }
 
