@@ -6,7 +6,8 @@ use std::os::unix::fs::DirBuilderExt;
 use ecconfigd_api::output::{BootstrapResult, JoinResult};
 use ecconfigd_api::{AdmitRequest, MemberList};
 use ecconfigd_base::files;
-use ecconfigd_base::state_format;
+use ecconfigd_base::message::Message;
+use ecconfigd_base::state_format::{self, IMPLICIT_FORMAT, NEWEST_FORMAT, OLDEST_FORMAT};
 use ecconfigd_client::{self as client, Remote};
 use ecconfigd_momentum::{Address, is_same_node, peers};
 use ecconfigd_tls::{self as tls, KeyId};
@@ -151,6 +152,9 @@ fn is_configured_server(session: &Session) -> Result<bool, Error> {
 /// Requests an introduction from the cluster and stores it for this machine's ecconfigd to read at its next start.
 fn join(session: &Session, remote: &mut Remote, key: KeyId) -> Result<(), Error> {
     state_format::check(&session.layout).map_err(|error| Error::refused(error, []))?;
+    let MemberList { format, .. } = remote.get("/members")?;
+    check_cluster_format(format.unwrap_or(IMPLICIT_FORMAT))
+        .map_err(|error| Error::refused(error, []))?;
     let body = AdmitRequest { name: own_name(session)?, key: key.to_string() };
     // The introduction is opaque to eccfg.
     let introduction: Value = remote.send(Method::POST, "/members", &body)?;
@@ -164,4 +168,30 @@ fn join(session: &Session, remote: &mut Remote, key: KeyId) -> Result<(), Error>
     }
     session.output.info(RESTART_HINT);
     Ok(())
+}
+
+/// Fails unless this version supports the cluster's format. The machine's ecconfigd is from the same package, and would
+/// find out only after it has given up its own log and repositories.
+fn check_cluster_format(format: u32) -> Result<(), Message> {
+    if (OLDEST_FORMAT..=NEWEST_FORMAT).contains(&format) {
+        return Ok(());
+    }
+    let age = if format > NEWEST_FORMAT { "old" } else { "new" };
+    Err(Message::new(format!("this machine's ecconfigd is too {age} for cluster format {format}"))
+        .note("it was not admitted")
+        .hint("to see which version to install, run `ecconfigd members` on a member"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_cluster_in_a_supported_format_is_joined() {
+        check_cluster_format(OLDEST_FORMAT).unwrap();
+        check_cluster_format(NEWEST_FORMAT).unwrap();
+        for (format, reason) in [(OLDEST_FORMAT - 1, "too new"), (NEWEST_FORMAT + 1, "too old")] {
+            assert!(check_cluster_format(format).unwrap_err().to_string().contains(reason));
+        }
+    }
 }
