@@ -105,5 +105,5 @@ apt_install() { # PACKAGE...
 # The README's prerequisites and the tools that both scripts need. Each suite under tests/ installs its own tools.
 install_common() {
     apt_install age curl faketime jq openssl openssh-client bsdutils strace \
-        subversion zstd iproute2 rpm python3-venv groff-base
+        subversion zstd iproute2 rpm elfutils xz-utils python3-venv groff-base
 }
