@@ -5,7 +5,6 @@
 %define _binary_filedigest_algorithm 8
 
 %define _build_id_links none
-%define _build_name_fmt %%{NAME}-%%{VERSION}-%%{RELEASE}.%%{ARCH}.rpm
 %define _buildhost localhost
 %define use_source_date_epoch_as_buildtime 1
 %define clamp_mtime_to_source_date_epoch 1

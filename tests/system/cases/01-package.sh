@@ -136,7 +136,9 @@ there=$(sed -e 's#/zsh/vendor-completions/#/zsh/site-functions/#' \
     -e 's#share/\.\./##' -e '\#/usr/share/ecconfigd/etc/#d' <<<"$documented" | sort -k 3)
 check_equal "$there" "$(listing_of_rpm)" "the .rpm has every file at its documented path"
 check_equal 4 "$(query_rpm --scripts | grep -c ' scriptlet (using /bin/sh):$')" "the .rpm has its scripts"
-check_equal "CompressedFileNames FileDigests PayloadFilesHavePrefix" \
+features="CompressedFileNames FileDigests PayloadFilesHavePrefix"
+[[ $(query_rpm --queryformat '%{VERSION}') != *~* ]] || features+=" TildeInVersions"
+check_equal "$features" \
     "$(query_rpm --requires | sed -n 's/^rpmlib(\(.*\)).*/\1/p' | sort | xargs)" \
     "the .rpm needs only features that rpm 4.11 has"
 check_equal "gzip 8" "$(query_rpm --queryformat '%{PAYLOADCOMPRESSOR} %{FILEDIGESTALGO}')" \
