@@ -149,7 +149,7 @@ digests() {
 check_equal "Header SHA1,Header SHA256,MD5,Payload SHA256" "$(digests)" \
     "the .rpm has package digests for rpm 4.11 and for FIPS mode"
 check "the checksums match" env --chdir "$PACKAGES" sha256sum --check --strict SHA256SUMS
-check_equal 4 "$(wc -l <"$PACKAGES/SHA256SUMS")" "the checksums cover all four files"
+check_equal 5 "$(wc -l <"$PACKAGES/SHA256SUMS")" "the checksums cover all five files"
 check_code 1 "a program that needs a newer glibc fails the build" ../../packaging/check-portable 2.17 /bin/true
 check_code 1 "a program that needs another library fails the build" ../../packaging/check-portable 9.99 /usr/bin/git
 check "a portable program passes" ../../packaging/check-portable 9.99 /bin/true
