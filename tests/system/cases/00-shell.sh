@@ -16,6 +16,7 @@ check "the CI and mirror examples pass shellcheck" \
     shellcheck "$top"/examples/{ci/eccfg-ci,mirror/ecconfigd-mirror}
 check "the CI scripts pass shellcheck" shellcheck -x -P SCRIPTDIR "$top"/.ci/{run,extended}
 check "the tests pass shellcheck" \
-    shellcheck -S warning -s bash -x -P SCRIPTDIR run lib/*.sh cases/*.sh ../openapi/run ../platforms/run ../postfix/run
+    shellcheck -S warning -s bash -x -P SCRIPTDIR run lib/*.sh cases/*.sh ../openapi/run ../platforms/run ../postfix/run \
+    ../release/*
 check "dash can parse the init script" dash -n "$top/compat/init.d/ecconfigd"
 check "dash can parse ecconfigd_ctl" dash -n "$top/compat/ecconfigd_ctl"
