@@ -6,7 +6,7 @@ top=../..
 check "compat passes shellcheck" \
     shellcheck -s sh "$top/compat/init.d/ecconfigd" "$top/compat/ecconfigd_ctl"
 packaging() (
-    cd "$top" && shellcheck -x packaging/{build,check-portable,launcher,run-helper,switch,third-party} \
+    cd "$top" && shellcheck -x packaging/{build,check-portable,launcher,release,run-helper,sign,switch,third-party} \
         packaging/lib/* packaging/{deb,rpm}/p*
 )
 check "the package scripts pass shellcheck" packaging

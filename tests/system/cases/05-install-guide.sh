@@ -1,10 +1,12 @@
 #!/usr/bin/env bash
-# Runs every command block in docs/install.md verbatim, in a terminal on a freshly booted host.
+# Runs the command blocks in docs/install.md verbatim, in a terminal on a freshly booted host.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 . lib/package.sh
 . lib/documentation.sh
 
 read_blocks install.md
+# These need a signed release, so tests/release/run runs them.
+grep -l signing-key.asc "$blocks"/* | xargs rm
 tarball=$WORK/tarball-block
 mv "$(grep -l 'tar --extract' "$blocks"/*)" "$tarball"
 secret='correct horse battery staple'
