@@ -2,6 +2,7 @@ all:
   vars:
     ecconfigd_deb: packages/ecconfigd.deb
     ecconfigd_rpm: packages/ecconfigd.rpm
+    ecconfigd_signing_key: signing-key.asc
     # Create it with `ansible-vault encrypt_string`.
     ecconfigd_admin_password: "{{ vault_admin_password }}"
   children:

@@ -5,6 +5,7 @@
 . lib/package.sh
 . lib/layer.sh
 . lib/members.sh
+. lib/signing.sh
 
 ansible=${ROOTFS%/*}/ansible-core-2.14
 if [ ! -x "$ansible/bin/ansible-playbook" ]; then
@@ -33,6 +34,7 @@ printf '%s\n' "${@: -1}" >>"$WORK/commands"
 exec nsenter --target "${@: -2:1}" --all -- env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root sh -c "${@: -1}"
 END
 chmod +x "$WORK/ssh"
+release=$(mktemp -d -p "$WORK")
 # shellcheck disable=SC2154 # lib/hosts.sh sets it
 cat >"$WORK/inventory" <<END
 [ecconfigd_servers]
@@ -44,8 +46,9 @@ mta1 ansible_host=${hosts_init[mta1]} ecconfigd_subcluster=west
 [all:vars]
 ansible_user=root
 ansible_python_interpreter=/usr/bin/python3
-ecconfigd_deb=$(package)
-ecconfigd_rpm=$(ls "$PACKAGES"/*.rpm)
+ecconfigd_deb=$release/ecconfigd.deb
+ecconfigd_rpm=$release/ecconfigd.rpm
+ecconfigd_signing_key=$WORK/trusted.asc
 ecconfigd_admin_password=$secret
 END
 
@@ -55,6 +58,9 @@ play() { # LOG [OPTION…]
         "$ansible/bin/ansible-playbook" --verbose --inventory "$WORK/inventory" ../../examples/ansible/site.yml \
         "${@:2}" </dev/null 2>&1 | cut -c 1-2000 | tee "$WORK/$1"
 }
+stops() { # PATTERN [OPTION…]
+    ! play stopped "${@:2}" && grep -q "$1" "$WORK/stopped" && ! grep ' changed=[1-9]' "$WORK/stopped"
+}
 # The revisions, the tokens, and the processes that a restart would replace.
 state() {
     at cm1 sh_in_host "cat /var/ecconfigd/repo/*/refs/heads/boot && $ecconfigd token list --nodes"
@@ -63,6 +69,33 @@ state() {
     at mta1 unit MainPID eccfg-watch.service
 }
 
+download() { # [KEY]
+    cp "$(package)" "$release/ecconfigd.deb"
+    cp "$PACKAGES"/*.rpm "$release/ecconfigd.rpm"
+    cp "$PACKAGES/SHA256SUMS" "$release"
+    (($# == 0)) || ../../packaging/sign "$1" "$release"
+}
+create_key trusted
+create_key other
+download
+check "an unsigned package stops the role" stops 'is not signed'
+check "unless the check is turned off" play check --check --extra-vars ecconfigd_verify_signature=false
+check "a misspelled value does not turn it off" stops 'is not signed' --extra-vars ecconfigd_verify_signature=ture
+download other
+check "a signature from another key stops the role" stops 'no valid signature'
+sed 's/^:-/-/' "$GNUPGHOME/openpgp-revocs.d/$(fingerprint_of other).rev" | gpg --quiet --import
+gpg --armor --export other >"$WORK/revoked.asc"
+check "so does a revoked key" stops 'no valid signature' --extra-vars "ecconfigd_signing_key=$WORK/revoked.asc"
+for type in deb rpm; do
+    download trusted
+    echo changed >>"$release/ecconfigd.$type"
+    check "a changed .$type stops the role on all hosts" stops "ecconfigd.$type does not match"
+done
+(cd "$release" && sha256sum ecconfigd* >SHA256SUMS)
+check "so do changed checksums" stops 'BAD signature'
+download trusted
+check "a missing key stops the role" stops 'ecconfigd_signing_key is not set' --extra-vars ecconfigd_signing_key=
+
 check "--check succeeds on new hosts" play check --check
 check_equal 3 "$(grep -cE 'Would (join cm[23]|add mta1) ' "$WORK/check")" "it predicts the joins and the bootstrap"
 check "it installs nothing" at cm1 in_host test ! -e /opt/msys
@@ -70,6 +103,7 @@ check "the first run succeeds" play first
 check_equal 4 "$(grep -c ' changed=[1-9].* failed=0 ' "$WORK/first")" "it reports changes on each host"
 check_within 30 "all servers are voters" at cm2 members_are 3 3
 check "the node has the .rpm" at mta1 in_host rpm --query ecconfigd
+check_output 'signatures OK$' "its rpm trusts the key" at mta1 in_host rpmkeys --checksig /var/cache/ecconfigd.rpm
 check_output '^mta1 ' "it has a key" at mta1 in_host /opt/msys/ecelerity/bin/eccfg nodes keys
 check_output '^mta1 +west ' "it reports for its subcluster" at mta1 in_host /opt/msys/ecelerity/bin/eccfg nodes
 check "the node watches for changes" at mta1 is_active eccfg-watch.service
@@ -94,9 +128,6 @@ check "its service succeeds" at cm1 in_host systemctl start ecconfigd-mirror.ser
 check "the mirror has the newest revision" at cm1 in_host \
     cmp /var/ecconfigd/repo/global/refs/heads/boot /srv/mirror/global.git/refs/heads/boot
 
-stops() { # PATTERN [OPTION…]
-    ! play stopped "${@:2}" && grep -q "$1" "$WORK/stopped" && ! grep ' changed=[1-9]' "$WORK/stopped"
-}
 hint() { # PATTERN: prints the matching command of the last error
     grep '^fatal: ' "$WORK/stopped" | grep -o '`[^`]*`' | tr -d '`' | grep -e "$1"
 }

@@ -5,7 +5,7 @@ install_dependencies() {
     for need in systemd-nspawn:systemd-container debootstrap:debootstrap shellcheck:shellcheck \
         dash:dash ip:iproute2 curl:curl git:git python3:python3 openssl:openssl rpm:rpm \
         readelf:binutils setpriv:util-linux flock:util-linux svnadmin:subversion lintian:lintian \
-        eu-strip:elfutils xz:xz-utils; do
+        eu-strip:elfutils xz:xz-utils gpg:gpg gpg-agent:gpg-agent; do
         command -v "${need%:*}" >/dev/null || missing+=("${need#*:}")
     done
     if ((${#missing[@]})); then

@@ -1,6 +1,28 @@
+- name: Verify the package's signature
+  ansible.builtin.fail:
+    msg: "{{ problem }}"
+  vars:
+    problem: "{{ ecconfigd_package_file | ecconfigd_signature_problem(ecconfigd_key_file) }}"
+  when: ecconfigd_must_verify and problem | length > 0
+
+- name: Let rpm verify it too
+  when: ecconfigd_must_verify and ansible_facts.pkg_mgr != 'apt'
+  block:
+    - name: Copy the signing key
+      ansible.builtin.copy:
+        src: "{{ ecconfigd_key_file }}"
+        dest: /var/cache/ecconfigd.asc
+        mode: "0644"
+      register: ecconfigd_key_copied
+
+    - name: Import the signing key
+      ansible.builtin.rpm_key:
+        key: /var/cache/ecconfigd.asc
+      when: not (ansible_check_mode and ecconfigd_key_copied is changed)
+
 - name: Copy the package
   ansible.builtin.copy:
-    src: "{{ ecconfigd_deb if ansible_facts.pkg_mgr == 'apt' else ecconfigd_rpm }}"
+    src: "{{ ecconfigd_package_file }}"
     dest: "/var/cache/ecconfigd.{{ 'deb' if ansible_facts.pkg_mgr == 'apt' else 'rpm' }}"
     mode: "0644"
   register: ecconfigd_copied
@@ -16,8 +38,7 @@
 - name: Install the .rpm
   ansible.builtin.yum:
     name: /var/cache/ecconfigd.rpm
-    # The package is not signed.
-    disable_gpg_check: true
+    disable_gpg_check: "{{ not ecconfigd_must_verify }}"
   throttle: 1
   register: ecconfigd_yum
   when: ansible_facts.pkg_mgr != 'apt' and ecconfigd_is_copied

@@ -9,6 +9,12 @@ ecconfigd_own_state: "{{ ecconfigd_state_of[inventory_hostname] }}"
 ecconfigd_is_member: >-
   {{ ecconfigd_own_state.key in ecconfigd_primary_state.members | map(attribute='key')
   and ecconfigd_primary_state.key in ecconfigd_own_state.members | map(attribute='key') }}
+ecconfigd_package: "{{ ecconfigd_deb if ansible_facts.pkg_mgr == 'apt' else ecconfigd_rpm }}"
+# Absolute paths, so that the file that is verified is the one that is copied.
+ecconfigd_package_file: "{{ lookup('first_found', ecconfigd_package, errors='ignore') or ecconfigd_package }}"
+ecconfigd_key_file: "{{ ecconfigd_signing_key and lookup('first_found', ecconfigd_signing_key, errors='ignore') }}"
+# The filter `bool` would turn a misspelled "true" into false.
+ecconfigd_must_verify: "{{ ecconfigd_verify_signature | string | lower not in ['false', 'no'] }}"
 # With --check, the package and its units may be missing.
 ecconfigd_is_copied: "{{ not (ansible_check_mode and ecconfigd_copied is changed) }}"
 ecconfigd_is_installed: "{{ not (ansible_check_mode and [ecconfigd_copied, ecconfigd_apt, ecconfigd_yum] | select('changed') | list) }}"
