@@ -1,9 +1,12 @@
-"""A rolling upgrade, as in docs/cluster.md, in place of the random faults."""
+"""A rolling upgrade, as in docs/upgrade.md, in place of the random faults."""
 
+from fleet import until
 from history import OK
 
 # Seconds for which the site runs after each step.
 INTERVAL = 6
+# The format of a member that reports none.
+IMPLICIT_FORMAT = 13
 
 
 class RollingUpgrade:
@@ -32,6 +35,14 @@ class RollingUpgrade:
                     self._upgrade_member(machine, binaries)
                 else:
                     machine.upgrade(binaries)
+        until("the cluster has the newest format that all members support", self._has_common_format)
+
+    def _has_common_format(self):
+        listing = self.site.get("read", self.site.members[0], "/members")
+        if not listing or not all(member["standing"] for member in listing["members"]):
+            return False
+        supported = [member["standing"].get("newest_format", IMPLICIT_FORMAT) for member in listing["members"]]
+        return listing["format"] == min(supported)
 
     def _upgrade_member(self, member, binaries):
         request = self.site.begin("server fault", command=f"upgrade {member.name}")
