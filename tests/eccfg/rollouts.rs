@@ -4,7 +4,9 @@ use std::process::{Command, Output, Stdio};
 
 use ecconfigd_base::time::{format_utc, unix_now};
 
-use crate::fixture::{Clone, Server, checked_json, eventually, scratch_dir, succeeds, text};
+use crate::fixture::{
+    Clone, Options, Server, checked_json, eventually, scratch_dir, succeeds, text,
+};
 use crate::machine::Machine;
 use crate::update_stages::without_timeout;
 
@@ -663,14 +665,26 @@ fn node_that_follows_a_restored_history_still_waits_for_its_wave() {
 
 #[test]
 fn server_that_has_lost_all_reports_does_not_skip_the_waves() {
-    let Site { mut server, .. } = Site::new("bake = 0");
-    server.kill();
-    let _ = std::fs::remove_file(server.state("nodes"));
-    let server = server.start_again(crate::fixture::Options::default());
-    server.git().clone_of("default").push_file("a.conf", "bad\n");
-    eventually("the rollout is blocked", || {
-        server.curl("/subclusters/default/rollout").send().json()["state"] == "blocked"
+    let mut site = Site::new("bake = 0");
+    site.server.kill();
+    let _ = std::fs::remove_file(site.server.state("nodes"));
+    let arguments = vec!["--listen".into(), site.server.address.to_string()];
+    site.server = site.server.start_again(Options { arguments, ..Options::default() });
+    site.clone.push_file("a.conf", "second\n");
+
+    for (missing, next_node) in [(3, 2), (2, 1), (1, 1)] {
+        eventually("the rollout waits for the nodes that have not reported", || {
+            let status = site.server.curl("/subclusters/default/rollout").send().json();
+            let waiting = &status["waiting"];
+            waiting["for"] == "missing-nodes" && waiting["nodes"]["count"] == missing
+        });
+        succeeds(site.pull(next_node));
+    }
+    eventually("the canary has the release", || {
+        site.pull(0);
+        site.files()[0] == "second"
     });
+    assert_eq!(site.files(), ["second", "first", "first"]);
 }
 
 #[test]
