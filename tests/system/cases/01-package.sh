@@ -104,6 +104,7 @@ documented=$(sed 's/^-\([rwx-]*\)/-\1 root\/root/' <<'END_OF_LIST' | sort -k 3
 -rw-r--r-- /usr/share/doc/ecconfigd/settings.md
 -rw-r--r-- /usr/share/doc/ecconfigd/third-party.gz
 -rw-r--r-- /usr/share/doc/ecconfigd/tutorial.md
+-rw-r--r-- /usr/share/doc/ecconfigd/upgrade.md
 -rw-r--r-- /usr/share/fish/vendor_completions.d/create_ssl_cert.fish
 -rw-r--r-- /usr/share/fish/vendor_completions.d/eccfg.fish
 -rw-r--r-- /usr/share/fish/vendor_completions.d/ecconfigd.fish
