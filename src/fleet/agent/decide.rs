@@ -201,7 +201,8 @@ impl AgentRun {
             // But a stop or an undo may be about that very release.
             let is_told_to_revert = memory.withdrawn.is_some() || memory.is_undoing;
             let installed = memory.installed.filter(|_| !is_told_to_revert);
-            let mut earlier = [installed, memory.last_stable].into_iter().flatten();
+            let newer_stable = self.newer_stable(memory, files);
+            let mut earlier = [installed, newer_stable, memory.last_stable].into_iter().flatten();
             let way_back = earlier
                 .find(|release| self.is_usable(memory, *release))
                 .or_else(|| self.fallback(memory, current, wanted));
@@ -230,6 +231,16 @@ impl AgentRun {
             return (fallback().unwrap_or(wanted), AgentOutcome::Current);
         }
         (wanted, AgentOutcome::Current)
+    }
+
+    /// The stable release, if it lies between `last_stable` and the checked-out one.
+    fn newer_stable(&self, memory: &AgentMemory, files: &impl NodeFiles) -> Option<ReleaseId> {
+        let stable = self.assignment.stable.id();
+        let current = files.current();
+        let is_between = files.is_newer(stable, memory.last_stable?)
+            && memory.is_watched(&self.assignment, files, current)
+            && !files.is_newer(stable, current);
+        is_between.then_some(stable)
     }
 
     /// Whether the node keeps a checked-out release that is newer than its assignment. Otherwise each poll would undo

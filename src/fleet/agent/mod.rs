@@ -633,6 +633,29 @@ mod tests {
     }
 
     #[test]
+    fn failure_during_the_bake_keeps_the_stable_changes_without_a_server() {
+        // Revision 2 has become stable only after the node had left it.
+        let stable = release(2);
+        let candidate = release(3);
+        let assignment = Assignment { release: candidate, ..assignment_of(stable) };
+        let mut memory = AgentMemory::bootstrapped(release(1).id(), None);
+        memory.installed = Some(candidate.id());
+        memory.health = NodeHealth::Healthy;
+        let files = CheckedOut(candidate.id());
+        let request =
+            AgentRequest { has_mail_server: true, is_offline: true, ..AgentRequest::default() };
+        let mut run = AgentRun::start(&mut memory, &files, "default", assignment, request).unwrap();
+
+        let before = memory.clone();
+        run.finish(&mut memory, &before, &files, AgentAction::CheckHealth, ActionResult::Failed);
+
+        assert_eq!(
+            run.next(&mut memory, &files),
+            AgentAction::Install { release: stable.id(), is_trial: false, may_restart: false }
+        );
+    }
+
+    #[test]
     fn restore_keeps_only_the_failed_changes_that_nobody_has_retried() {
         for (attempt, is_remembered) in [(0, true), (1, false)] {
             let before = release(1).id();
