@@ -22,6 +22,8 @@ pub struct AgentMemory {
     pub handled: Option<HandledAssignment>,
     /// The [`Assignment::reverted_at`] that the node has obeyed.
     pub reverted_at: u64,
+    /// The [`Assignment::attempt`] of the last assignment. Failures of earlier attempts have been retried.
+    pub attempt: u32,
     /// A release that the node has been told to leave.
     pub withdrawn: Option<ReleaseId>,
     /// The release that last passed this node's check and was handed to the mail server. It differs from the
@@ -105,6 +107,11 @@ impl AgentMemory {
     /// the server counts differently. A higher attempt would otherwise look like a retry, and a lower `reverted_at`
     /// would hide a stop. `attempt` is that of the new assignment.
     pub(super) fn reset_counters(&mut self, attempt: u32) {
+        // What has been retried must not become a failure again.
+        self.failures.retain(|failed| failed.attempt >= self.attempt);
+        self.past_failures.retain(|failed| failed.attempt >= self.attempt);
+        self.failed_changes.retain(|change| change.attempt >= self.attempt);
+
         for failed in self.failures.iter_mut().chain(&mut self.past_failures) {
             if failed.attempt != EVERY_ATTEMPT {
                 failed.attempt = attempt;
@@ -114,6 +121,7 @@ impl AgentMemory {
         for change in &mut self.failed_changes {
             change.attempt = attempt;
         }
+        self.attempt = attempt;
         self.reverted_at = 0;
         self.handled = None;
     }

@@ -119,8 +119,10 @@ impl AgentRun {
         if is_restored || has_changed_subcluster {
             memory.reset_counters(assignment.attempt);
         }
-        // What has been retried is forgotten, or the next reset of the counters would make it a failure again.
-        memory.failed_changes.retain(|change| change.attempt >= assignment.attempt);
+        // A retry does not apply to a held node.
+        if assignment.kind != AssignmentKind::Held {
+            memory.attempt = assignment.attempt;
+        }
         memory.seen = Some(SeenAssignment { subcluster: subcluster.to_owned(), epoch, generation });
         // The order to revert stands until it has been carried out, even if there is a local commit in the meantime.
         let must_revert = assignment.reverted_at > memory.reverted_at || memory.withdrawn.is_some();
@@ -656,13 +658,14 @@ mod tests {
     }
 
     #[test]
-    fn restore_keeps_only_the_failed_changes_that_nobody_has_retried() {
+    fn restore_keeps_only_the_failures_that_nobody_has_retried() {
         for (attempt, is_remembered) in [(0, true), (1, false)] {
             let before = release(1).id();
             let after = release(2).id();
             let files = CheckedOut(before);
             let mut memory = AgentMemory::bootstrapped(before, None);
             memory.failed_changes.push(FailedChange { before, after, attempt: 0 });
+            memory.past_failures.push(FailedRelease { release: after, attempt: 0, generation: 1 });
             let original = Assignment { attempt, ..assignment_of(release(1)) };
             let restored = Assignment { epoch: 1, ..assignment_of(release(2)) };
             let request = AgentRequest { is_confirmed: true, ..AgentRequest::default() };
@@ -672,6 +675,7 @@ mod tests {
             }
 
             assert_eq!(memory.repeated_failure(&restored, &files, after).is_some(), is_remembered);
+            assert_eq!(memory.unretried_failures(&restored).next().is_some(), is_remembered);
         }
     }
 
