@@ -652,8 +652,9 @@ mod tests {
         for name in with_keys {
             *keys.entry(name.to_string()).or_default() += 1;
         }
+        let now = nodes.of("east").map(|(_, node)| node.seen).max().unwrap_or_default();
         let input = PlannerInput {
-            now: Timestamp::default(),
+            now,
             epoch: 0,
             states: &readable,
             heads: &heads,
@@ -661,7 +662,7 @@ mod tests {
             zones: &Default::default(),
             nodes,
             is_clock_confirmed: true,
-            leading_since: Default::default(),
+            leading_since: now,
             has_asked_all_members: !with_keys.is_empty(),
             has_heard_all_members: !with_keys.is_empty(),
             keys: &keys,
@@ -822,14 +823,18 @@ mod tests {
         let mut nodes = NodeTable::default();
         step(&mut states, 1, &["east"], None);
         let stable = states["east"].last_planned().unwrap().id();
-        for (name, started_waves) in [("mta1", 0), ("mta2", 1)] {
+        let long_ago = Timestamp::default();
+        let now = long_ago.plus(2 * crate::OFFLINE_AFTER);
+        for (name, seen, started_waves) in
+            [("mta1", now, 0), ("mta2", long_ago, 0), ("mta2", now, 1)]
+        {
             let report = NodeReport {
                 node: name.into(),
                 subcluster: "east".into(),
                 agent: AgentReport { has_mail_server: true, ..AgentReport::running(stable) },
                 ..NodeReport::default()
             };
-            nodes.record(NodeObservation::new(&report, Timestamp::default(), true));
+            nodes.record(NodeObservation::new(&report, seen, true));
             step_with_nodes(&mut states, 2, &["east"], None, &nodes, &["east", "east"]);
             assert_eq!(states["east"].rollout().unwrap().waves.len(), started_waves);
         }

@@ -410,8 +410,7 @@ impl UnheardNodes {
         let is_overdue = input.now > deadline;
         // By then every live node has polled and its report has arrived, so the others are simply offline.
         let has_all_reports = is_overdue && input.has_heard_all_members;
-        let count =
-            if has_all_reports { 0 } else { keys_without_report(input, name, OFFLINE_AFTER) };
+        let count = if has_all_reports { 0 } else { keys_without_report(input, name) };
         Self { count, deadline, is_overdue }
     }
 
@@ -431,11 +430,8 @@ impl UnheardNodes {
         if !is_before_first_wave {
             return None;
         }
-        let mut unheard = Self::of(input, name, &rollout.plan);
-        if input.has_heard_all_members {
-            // A node with an old report is offline. If there is none, it was lost in a crash or with a disk.
-            unheard.count = keys_without_report(input, name, Duration::MAX);
-        }
+        // An old report does not show that a node is offline, because its later ones may have been lost in a crash.
+        let unheard = Self::of(input, name, &rollout.plan);
         (unheard.awaited() > 0).then_some(unheard)
     }
 
@@ -449,13 +445,13 @@ impl UnheardNodes {
     }
 }
 
-/// How many registered nodes of the subcluster `name` are not held, and have no report within `max_age`.
-fn keys_without_report(input: &PlannerInput<'_>, name: &str, max_age: Duration) -> usize {
+/// How many registered nodes of the subcluster `name` are not held, and have no recent report.
+fn keys_without_report(input: &PlannerInput<'_>, name: &str) -> usize {
     let Some(keys) = input.keys.get(name) else { return 0 };
     let state = input.states.get(name);
     let heard = input.nodes.of(name).filter(|(_, node)| {
         let is_held = state.is_some_and(|state| state.is_held(&node.node));
-        node.has_key && !is_held && input.now.after(node.seen) <= max_age
+        node.has_key && !is_held && input.now.after(node.seen) <= OFFLINE_AFTER
     });
     keys.saturating_sub(heard.count())
 }
