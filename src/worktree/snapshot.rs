@@ -81,6 +81,18 @@ impl SavedEdits {
 }
 
 impl EditSnapshot {
+    /// Whether this records edits of the checked-out files, and the working copy now has none.
+    pub fn is_discarded(&self, working_copy: &WorkingCopy) -> Result<bool, Error> {
+        for (part, checkout) in self.0.iter().zip(&working_copy.checkouts) {
+            if part.edited != part.committed
+                && checkout.tree(working_copy.head(checkout)?)? == part.committed.into()
+            {
+                return Ok(working_copy.tracked_changes()?.is_empty());
+            }
+        }
+        Ok(false)
+    }
+
     /// The files of a commit with the recorded edits of checkout `number`, as far as they apply to it.
     fn applied_to(
         &self,

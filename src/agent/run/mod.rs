@@ -229,6 +229,10 @@ impl Execution<'_> {
             let memory = &self.state.memory;
             let is_loaded = memory.installed == Some(self.current) && !memory.reload_pending;
             loaded::initialize(self.update.context, is_loaded);
+            // Another release brings its own reload.
+            if is_loaded && self.response.assignment.release.id() == self.current {
+                recovery::unload_discarded_edits(self);
+            }
         }
         let files = CheckedOutFiles::new(self.working_copy, self.current);
         let memory = &mut self.state.memory;

@@ -6,7 +6,9 @@
 use ecconfigd_api::{NodeHealth, ReleaseId};
 use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_fleet::agent::{ActionResult, AgentMemory, NodeFiles};
-use ecconfigd_worktree::{NewEdit, Standby, TreeRejection, UpdateOutcome, Validators};
+use ecconfigd_worktree::{
+    EditSnapshot, NewEdit, Standby, TreeRejection, UpdateOutcome, Validators,
+};
 
 use super::{Checks, Execution, reserve};
 use crate::assignment::{CheckedOutFiles, commits_of};
@@ -273,6 +275,17 @@ pub(super) fn record_working_edits(run: &mut Execution<'_>) {
         |release| memory.last_stable.is_some_and(|stable| files.has_same_files(stable, release));
     if let Some((_, edits)) = run.state.loaded_edits.take_if(|(release, _)| is_stable(*release)) {
         run.state.stable_edits = edits;
+    }
+}
+
+/// Schedules a reload if the mail server has loaded local edits that have since been discarded. The node would
+/// otherwise be shown as `ok` while it still runs them.
+pub(super) fn unload_discarded_edits(run: &mut Execution<'_>) {
+    let state = &mut run.state;
+    let loaded = state.loaded_edits.as_ref().map_or(&state.stable_edits, |(_, edits)| edits);
+    if loaded.is_discarded(run.working_copy).unwrap_or(false) {
+        state.memory.reload_pending = true;
+        state.loaded_edits = Some((run.current, EditSnapshot::default()));
     }
 }
 

@@ -143,3 +143,24 @@ fn leftover_temporary_file_does_not_block_revert() {
     machine.ok("revert default/common.conf");
     machine.assert_clean();
 }
+
+#[test]
+fn next_pull_unloads_discarded_edits_that_an_update_has_loaded() {
+    let server = Server::start();
+    let machine = Machine::of(&server);
+    machine.write("default/common.conf", "# draft\n");
+    server.git().clone_of("default").push_file("a.conf", "new\n");
+    machine.ok("pull");
+    let reloads = machine.reloads();
+    machine.ok("pull");
+    assert_eq!(machine.reloads(), reloads);
+
+    machine.ok("revert default/common.conf");
+    machine.ok("pull");
+    assert_eq!(machine.reloads(), reloads + 1);
+
+    machine.write("default/common.conf", "# never loaded\n");
+    machine.ok("revert default/common.conf");
+    machine.ok("pull");
+    assert_eq!(machine.reloads(), reloads + 1);
+}

@@ -54,7 +54,7 @@ pub fn run(session: &Session, files: &[PathBuf], result: &mut FilesResult) -> Re
     if session.user.is_none() && session.output.can_prompt() {
         session.output.note(
             Message::new("the mail server was not reloaded")
-                .hint("if it has loaded the discarded edits, reload it"),
+                .hint("if you have had it load the discarded edits, reload it"),
         );
     }
     Ok(())
