@@ -8,8 +8,13 @@ use crate::machine::Machine;
 
 /// A machine with the newest revision, and its server after an old backup was restored.
 fn restored() -> (Machine, Server) {
-    let mut server = Server::start();
+    let server = Server::start();
     server.git().clone_of("default").push_file("a.conf", "old\n");
+    change_and_restore(server)
+}
+
+/// Gives a new machine one more revision, and then returns the server to its present state.
+fn change_and_restore(mut server: Server) -> (Machine, Server) {
     let machine = Machine::of(&server);
     machine.store_password(&server);
     assert!(server.stop().success());
@@ -114,4 +119,13 @@ fn server_with_an_unrelated_history_is_skipped() {
     machine.fails(1, "pull --auto");
     assert_eq!(machine.read("a.conf"), "right\n");
     machine.warns("pull --allow-older");
+}
+
+#[test]
+fn server_with_only_the_templates_in_common_is_not_followed_automatically() {
+    let (machine, _server) = change_and_restore(Server::start());
+    assert!(machine.fails(1, "pull --auto").contains("`eccfg pull --allow-older`"));
+    assert_eq!(machine.read("a.conf"), "new\n");
+    machine.warns("pull --allow-older");
+    assert!(!machine.has("a.conf"));
 }

@@ -392,6 +392,13 @@ impl Execution<'_> {
                 older.push(checkout.subcluster.clone());
             }
         }
+        // A server from the same image, which nobody has restored, would replace the configuration with the templates.
+        if let Some(subcluster) = older.first()
+            && !self.update.mode.allows_older
+            && !has_change_in_common(self.working_copy, commits)?
+        {
+            return Err(older_error(self.remote.as_deref(), subcluster));
+        }
         Ok(older)
     }
 
@@ -626,6 +633,19 @@ fn is_unrelated(
         return Ok(false);
     }
     Ok(checkout.repository.merge_base(commit, working_copy.head(checkout)?).is_err())
+}
+
+/// Whether one of `commits` shares more than revision 1 with the checked-out commit of its repository.
+fn has_change_in_common(working_copy: &WorkingCopy, commits: &[Oid]) -> Result<bool, Error> {
+    for (checkout, &commit) in working_copy.checkouts.iter().zip(commits) {
+        let repository = &checkout.repository;
+        let base = repository.merge_base(commit, working_copy.head(checkout)?);
+        let base = base.and_then(|base| repository.find_commit(base));
+        if base.is_ok_and(|base| base.parent_count() > 0) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Unlike [`NodeFiles::has_same_files`], this also compares the settings.
