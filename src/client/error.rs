@@ -32,6 +32,8 @@ pub enum Error {
     Stale {
         /// The subcluster that the branch belongs to.
         subcluster: String,
+        /// Whether a response was lost, so that the branch may have moved on from the pushed commit.
+        may_be_applied: bool,
     },
     /// The server is unreachable, closed the connection early, or reported an internal error.
     Connection(Box<ConnectionError>),
@@ -50,7 +52,7 @@ impl ToMessage for Error {
             Self::NeedsApproval(rejection) => rejection.to_message(),
             Self::NotFound(rejection) => rejection.to_message(),
             Self::Conflict(rejection) => rejection.to_message(),
-            Self::Stale { subcluster } => {
+            Self::Stale { subcluster, .. } => {
                 Message::new(format!("subcluster \"{subcluster}\" has newer changes on the server"))
                     .hint("to merge them, run `eccfg pull`, then try again")
             }

@@ -91,7 +91,7 @@ fn moved_branch_is_stale() {
     let fake = dropping_first_response(Some(Oid::from_bytes(&[7; 20]).unwrap()), "");
     node.accept(&fake.address, fake.certificate);
     let error = push(&fake, &node, old, new).unwrap_err();
-    assert!(matches!(&error, Error::Stale { .. }), "{error}");
+    assert!(matches!(&error, Error::Stale { may_be_applied: true, .. }), "{error}");
     assert_eq!(pushes(&fake), 1);
 }
 

@@ -68,7 +68,7 @@ impl Remote {
         match self.branch_and_revision(subcluster, branch) {
             Err(_) => Err(self.outcome_unknown()),
             Ok((head, revision)) if head == Some(new) => Ok(update.result(revision)),
-            Ok((head, _)) if head != expected => Err(update.stale()),
+            Ok((head, _)) if head != expected => Err(update.stale_or_applied()),
             Ok(_) if may_retry => self.retry_update(&update, progress),
             Ok(_) => Err(self.outcome_unknown()),
         }
@@ -119,7 +119,7 @@ impl Remote {
             Err(RequestError::NotExecuted(Error::Stale { .. })) => {
                 match self.branch_and_revision(update.subcluster, update.branch) {
                     Ok((Some(head), revision)) if head == update.new => Ok(update.result(revision)),
-                    Ok(_) => Err(update.stale()),
+                    Ok(_) => Err(update.stale_or_applied()),
                     Err(_) => Err(self.outcome_unknown()),
                 }
             }
@@ -156,7 +156,8 @@ impl Remote {
         Ok(update.result(report.revision.or(newest)))
     }
 
-    pub(super) fn outcome_unknown(&self) -> Error {
+    /// The error for a commit that this server may or may not have applied.
+    pub fn outcome_unknown(&self) -> Error {
         ConnectionError::OutcomeUnknown(self.address().clone()).into()
     }
 }
@@ -326,7 +327,11 @@ impl BranchUpdate<'_> {
     }
 
     fn stale(&self) -> Error {
-        Error::Stale { subcluster: self.subcluster.to_owned() }
+        Error::Stale { subcluster: self.subcluster.to_owned(), may_be_applied: false }
+    }
+
+    fn stale_or_applied(&self) -> Error {
+        Error::Stale { subcluster: self.subcluster.to_owned(), may_be_applied: true }
     }
 
     pub(super) fn result(&self, revision: Option<u64>) -> PushResult {

@@ -65,19 +65,21 @@ impl Submitter<'_> {
         loop {
             let commits = self.create_commits(&draft, message)?;
             let attempt = PushedCommit::of_parts(draft.parts, &commits);
-            match self.send(&commits) {
+            let may_be_applied = match self.send(&commits) {
                 Ok(Sent::Committed(results)) => return self.record_pushed(attempt, &results),
                 Ok(Sent::Proposed(proposal)) => return Ok(PushOutcome::Proposed(proposal)),
-                Err(Error::Remote(client::Error::Stale { .. })) => {}
+                Err(Error::Remote(client::Error::Stale { may_be_applied, .. })) => may_be_applied,
                 Err(error) => return Err(error),
-            }
+            };
 
             // A joint push finds out by itself whether it was applied.
             if attempt.len() == 1 {
                 stale_attempts.extend(attempt);
             }
-            retries.back_off()?;
-            let heads = self.fetch_heads(&checkouts)?;
+            let heads = match retries.back_off().and_then(|()| self.fetch_heads(&checkouts)) {
+                Err(_) if may_be_applied => return Err(self.remote.outcome_unknown().into()),
+                heads => heads?,
+            };
             for (checkout, head) in checkouts.iter().zip(&heads) {
                 if let Some(newest) = *head
                     && let Some(earlier) = take_applied(checkout, newest, &mut stale_attempts)?

@@ -148,7 +148,8 @@ mod tests {
 
     #[test]
     fn failed_or_stalled_request_has_no_result() {
-        let error = client::Error::Stale { subcluster: "default".to_owned() };
+        let error =
+            client::Error::Stale { subcluster: "default".to_owned(), may_be_applied: false };
         assert_eq!(with_timeout::<()>(move || Err(error)), None);
         let (_sender, stalled) = channel::<()>();
         assert_eq!(with_timeout(move || Ok(stalled.recv())), None);
