@@ -69,7 +69,7 @@ pub(crate) fn accepts(headers: &HeaderMap, media_type: &str) -> bool {
 }
 
 /// The items of all `Accept` headers, each with its parameters.
-pub(crate) fn accepted_ranges(headers: &HeaderMap) -> impl Iterator<Item = &str> {
+fn accepted_ranges(headers: &HeaderMap) -> impl Iterator<Item = &str> {
     let values = headers.get_all(ACCEPT).iter().filter_map(|value| value.to_str().ok());
     values.flat_map(|value| value.split(','))
 }

@@ -18,7 +18,7 @@ use hyper::{Response, StatusCode};
 use tokio::time::{Instant, timeout_at};
 
 use super::status::{status_list, wait_for_change};
-use crate::request::accepted_ranges;
+use crate::request::accepts;
 use crate::routes::files::conditional::TaggedContent;
 
 /// An empty comment, sent as a keep-alive.
@@ -64,10 +64,7 @@ pub(crate) fn all_events(
 
 /// Whether the client accepts an event stream.
 pub(super) fn is_wanted(headers: &HeaderMap) -> bool {
-    accepted_ranges(headers).any(|range| {
-        let kind = range.split(';').next().unwrap_or_default();
-        kind.trim().eq_ignore_ascii_case(EVENTS)
-    })
+    accepts(headers, EVENTS)
 }
 
 /// The events for one client.
