@@ -72,6 +72,7 @@ pub(crate) fn introduced(
     found.extend(conflicts::check(&server));
     found.extend(conflicts::check_groups(&server));
     found.extend(unused::check(&server, &manager));
+    found.extend(unused::check_node_directories(&server));
 
     // Both programs find the problems of a file that both read.
     let mut seen = HashSet::new();

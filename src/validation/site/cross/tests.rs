@@ -268,3 +268,13 @@ fn a_relative_path_is_checked_if_its_directory_is_in_use() {
     expect(&before, &[(SITE, "TLS_CA = \"tls/ac\"")], &["*CA file \"tls/ac\" not found"]);
     expect(&before, &[(SITE, "TLS_CA = \"pki/ca\"")], &[]);
 }
+
+#[test]
+fn directory_of_an_unknown_node_gets_a_note() {
+    let site = TestFiles::new(&[(MAIN, "# shared")]);
+    let misspelled = [("mat1/ecelerity.conf", "# own")];
+    expect(&site, &misspelled, &[]);
+    let site = site.with_nodes(vec![NodeProfile::new("mta1", None, None)]);
+    expect(&site, &misspelled, &["note unread-file mat1/ecelerity.conf*no mail server named mat1"]);
+    expect(&site, &[("mta1/ecelerity.conf", "# own")], &[]);
+}

@@ -8,7 +8,9 @@ use ecconfigd_momentum::answers::Product;
 use ecconfigd_momentum::config::{Code, Severity};
 
 use super::survey::Survey;
-use super::{Change, MAX_REPORTED, Origin, below_top, file_name, is_global, is_node_specific};
+use super::{
+    Change, MAX_REPORTED, Origin, below_top, file_name, is_global, is_node_specific, top_directory,
+};
 use crate::{FileDiagnostic, Format, Site};
 
 /// Maximum number of notes about unread files.
@@ -153,6 +155,31 @@ pub(super) fn check<'s>(server: &Change<'s>, manager: &Change<'s>) -> Vec<FileDi
     let hidden = new.iter().filter_map(hidden_warning).take(MAX_REPORTED);
     let unread = new.iter().filter(|file| file.hidden_by.is_none()).map(unread_note);
     hidden.chain(unread.take(MAX_NOTES)).collect()
+}
+
+/// Notes the new files in the directory of a node that is not known, which is usually a misspelled name.
+pub(super) fn check_node_directories(server: &Change<'_>) -> Vec<FileDiagnostic> {
+    let configuration = server.after.configuration;
+    let nodes = configuration.nodes();
+    // Until a node has reported, every name is as likely as any other.
+    if nodes.known().is_empty() {
+        return Vec::new();
+    }
+    let mut notes = Vec::new();
+    for (path, readers) in configuration.files() {
+        let name = top_directory(path);
+        let is_for_unknown_node = !readers.is_empty()
+            && readers.iter().all(|node| nodes[node].is_assumed && nodes[node].name == name);
+        if is_for_unknown_node && notes.len() < MAX_NOTES && !server.old_site.is_read(path) {
+            notes.push(Origin::whole(path).report(
+                Severity::Note,
+                Code::UnreadFile,
+                &format!("no node reads this file, because this subcluster has no mail server named {name}"),
+                "to list the nodes, run `eccfg nodes`",
+            ));
+        }
+    }
+    notes
 }
 
 fn hidden_warning(file: &UnusedFile<'_>) -> Option<FileDiagnostic> {
