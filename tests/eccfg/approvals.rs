@@ -355,3 +355,14 @@ fn only_its_writers_can_change_a_directory() {
     assert_eq!(server.revision("default"), 1, "neither commit is live");
     node.ok(&format!("{SECOND} commit --add-all -m A west"));
 }
+
+#[test]
+fn removing_the_other_administrators_needs_no_approval_and_waives_none() {
+    let (server, node) = site("approval { }");
+    for name in ["second", "third.one"] {
+        succeeds(node.run(&format!("account remove --yes {name}")));
+    }
+    node.write("a.txt", "new\n");
+    node.fails(11, "commit --add-all -m Alone");
+    assert_eq!(server.revision("default"), 1);
+}

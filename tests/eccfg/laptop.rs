@@ -234,3 +234,26 @@ fn commands_update_a_checkout_in_place() {
     site.cd("old").command("commit --propose -m Mine proposed.txt").output().unwrap();
     assert_eq!(fs::read_dir(site.directory.join("old")).unwrap().count(), 0);
 }
+
+#[test]
+fn checkout_runs_no_command_from_committed_files() {
+    let server = Server::start();
+    let laptop = Machine::new(&server);
+    let home = Shell::on(&laptop);
+    home.log_in();
+    home.expect(0, "checkout default", "`cd default`");
+    let marker = laptop.root.join("executed");
+    let variables = ["ECCFG_CHECK", "ECCFG_HOOK", "ECCFG_RELOAD"];
+    let lines = variables.map(|name| format!("{name}='touch {}'\n", marker.display()));
+    let clone = server.git().clone_of("default");
+
+    for path in ["environment", "default/environment", "opt/msys/ecelerity/etc/environment"] {
+        clone.push_file(path, lines.concat());
+        let mut pull = home.cd("default").command("pull");
+        for name in variables {
+            pull.env_remove(name);
+        }
+        assert!(text(&pull.output().unwrap()).contains(&format!("A    {path}")));
+    }
+    assert!(!marker.exists());
+}

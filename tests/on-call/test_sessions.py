@@ -56,5 +56,8 @@ class Sessions(TestCase):
         self.assertEqual([page.text.count("failed to log in"), page.text.count("typed-password")], [6, 0])
 
     def test_content_security_policy_is_strict_and_the_script_is_small(self):
-        self.assertNotIn("unsafe", self.server.request("/").getheader("content-security-policy"))
+        policy = self.server.request("/").getheader("content-security-policy")
+        self.assertNotIn("unsafe", policy)
+        self.assertIn("default-src 'none';", policy)
+        self.assertIn("script-src 'self';", policy)
         self.assertLess(len(self.server.request("/console/live.js").text), 5000)

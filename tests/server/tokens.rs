@@ -177,3 +177,18 @@ fn diagnostics_for_global_quote_only_the_subclusters_that_the_token_may_read() {
         assert_eq!(reply.text().contains("Confidential"), names.len() == 2, "{reply:?}");
     }
 }
+
+#[test]
+fn token_cannot_revoke_another_token() {
+    let server = Server::start();
+    let attacker = create(&server, json!({ "name": "stolen" }));
+    let victim = create(&server, json!({ "name": "ci" }));
+    let listed = server.curl("/tokens").send().json();
+    let entry = listed.as_array().unwrap().iter().find(|token| token["name"] == "ci").unwrap();
+    let path = format!("/tokens/{}", entry["id"].as_str().unwrap());
+
+    let reply = bearer(&server, &attacker, &path).method("DELETE");
+
+    assert_eq!(reply.problem()["code"], "password-required");
+    assert_eq!(bearer(&server, &victim, "/subclusters").send().status, 200);
+}
