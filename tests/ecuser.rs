@@ -261,6 +261,20 @@ mod node {
     }
 
     #[test]
+    fn neither_a_link_nor_an_option_gives_another_directory_away() {
+        assert_no_escalation(
+            r#"
+            mkdir /srv/private
+            secret /srv/private/key S3CRET
+            fails "$bin/eccfg" --wc /srv/private status
+            # ecuser can make its own link pass for this one, by swapping it in after the check.
+            ln -s /srv/private "$etc/conf"
+            fails "$bin/eccfg" status
+            test "$(stat -c %U /srv/private /srv/private/key "$etc/conf" | xargs)" = 'root root root'"#,
+        );
+    }
+
+    #[test]
     fn mounts_in_the_working_copy_are_not_chowned() {
         assert_no_escalation(
             r#"

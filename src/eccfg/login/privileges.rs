@@ -72,13 +72,25 @@ fn become_service_user(
     grant_directory_access(&etc, &user).map_err(Error::file(&etc))?;
     // `eccfg bootstrap` replaces this file, and every pull reads it.
     let boot = layout.cluster_boot();
-    for tree in [&layout.eccfg(), &boot, &paths.parent().join(".eccfg"), &paths.tree] {
-        // `--wc` can name any directory, and the service user must never own a file that root's scripts run.
+    let mut trees = vec![layout.eccfg(), boot, layout.working_copy()];
+    // The service user can point a link anywhere, and `--wc` can name any directory, so neither justifies a chown.
+    if !trees.contains(&paths.tree) && is_working_copy_of(&paths, &user) {
+        trees.push(paths.tree);
+    }
+    for tree in &trees {
+        // The service user must never own a file that root's scripts run.
         if !environment.starts_with(tree) {
             chown_if_safe(tree, &user).map_err(Error::file(tree))?;
         }
     }
     files::become_user(&user).map_err(user_error)
+}
+
+/// Whether eccfg has created this working copy as `user`.
+fn is_working_copy_of(paths: &WorkingCopyPaths, user: &User) -> bool {
+    let is_owned =
+        |path: &Path| fs::symlink_metadata(path).is_ok_and(|metadata| belongs_to(&metadata, user));
+    is_owned(&paths.tree) && is_owned(&paths.state) && paths.is_eccfg_checkout()
 }
 
 /// Rejects a working copy that is a symbolic link not owned by root, which could redirect root to any file.
@@ -160,6 +172,10 @@ fn chown_tree(path: &Path, user: &User, mount: Option<u64>) -> io::Result<()> {
         return Ok(());
     }
     let metadata = opened.metadata()?;
+    // Only a link that root owns is followed to a working copy.
+    if mount.is_none() && metadata.is_symlink() {
+        return Ok(());
+    }
     if !belongs_to(&metadata, user) && is_safe_to_chown(&metadata) {
         fchownat(&opened, "", Some(user.uid), Some(user.gid), AtFlags::AT_EMPTY_PATH)?;
     }
