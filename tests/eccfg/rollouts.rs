@@ -833,3 +833,25 @@ fn offer_to_replace_a_stop_of_global_lists_what_waits_in_the_subcluster() {
     let (_, shown) = node.interact("commit -m Mine", &[("in their place? (y/n) ", "y")]);
     assert!(shown.split_once("in their place?").unwrap().0.contains("queued.txt"), "{shown}");
 }
+
+#[test]
+fn including_a_waiting_change_needs_the_right_to_promote_it() {
+    let site = Site::new("freeze = yes");
+    let waiting = site.clone.push_file("a.conf", "second\n");
+    let create = ["passwd", "--create", "--force", "--role", "administrator", "netops"];
+    succeeds(site.server.ecconfigd(&create, "secret\n"));
+    let rules = "rollout { freeze = yes }\nwriters \"a.conf\" { accounts = ( admin ) }\n";
+    site.server.git().clone_of("global").push_file("ecconfigd.conf", rules);
+    let netops =
+        site.server.git().at(format!("https://netops:secret@{}/config", site.server.address));
+    let clone = netops.clone_of("default");
+    clone.write("b.conf", "harmless\n");
+    clone.commit("Change another file");
+
+    let refused = text(&clone.git(&["push", "-o", "now", "-o", &format!("include={waiting}")]));
+
+    assert!(refused.contains("may not advance rollouts"), "{refused}");
+    site.pull_all();
+    assert_eq!(site.files(), ["first"; 3]);
+    succeeds(clone.git(&["push"]));
+}

@@ -28,7 +28,7 @@ const MAX_LISTED: usize = 5;
 ///
 /// # Errors
 /// If the plan is invalid, the options name another stop or waiting change than the current one, or the caller may
-/// not retry the stop.
+/// not retry the stop or include the change.
 pub(crate) fn change_options(
     app: &App,
     caller: &Caller,
@@ -50,6 +50,12 @@ pub(crate) fn change_options(
     if let Some(id) = &options.include {
         recorded.includes =
             included_change(app, subcluster, &recorded.reverts, |change| has_id(change, id))?;
+        // Deciding how other changes roll out is a promotion, whichever files the commit itself touches.
+        if recorded.includes.is_some() {
+            for name in subclusters {
+                app.authorize(caller.actor(), Action::DirectRollout(name))?;
+            }
+        }
     }
     Ok(recorded)
 }
