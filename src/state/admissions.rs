@@ -3,7 +3,10 @@
 use ecconfigd_momentum::is_same_node;
 use serde::{Deserialize, Serialize};
 
-use crate::StateTable;
+use crate::{Credential, State, StateTable};
+
+/// The first format with [`Admission::parent`].
+const PARENT_FORMAT: u32 = 14;
 
 /// The admitted servers, by host name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -16,6 +19,19 @@ pub struct Admission {
     pub key: String,
     /// The server's log ID, once it has announced itself.
     pub id: Option<u64>,
+    /// The credential that has admitted the server. Until the server announces itself, the admission ends with it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub parent: Option<Credential>,
+}
+
+/// Applies [`crate::Command::AdmitMember`].
+pub(crate) fn admit_member(state: &mut State, name: &str, key: &str, sender: &Credential) {
+    state.admissions.admit(name.to_owned(), key.to_owned());
+    let is_unused = state.admissions.0.get(name).is_some_and(|admission| admission.id.is_none());
+    if is_unused && state.format() >= PARENT_FORMAT {
+        let admission = Admission { key: key.to_owned(), id: None, parent: Some(sender.clone()) };
+        state.admissions.0.insert(name.to_owned(), admission);
+    }
 }
 
 impl Admissions {
@@ -39,7 +55,16 @@ impl Admissions {
                 self.0.remove(other);
             }
         }
-        self.0.insert(name, Admission { key, id });
+        self.0.insert(name, Admission { key, id, parent: None });
+    }
+
+    /// Revokes the unused admissions whose parent has ended.
+    pub(crate) fn revoke_orphans(&mut self, is_intact: impl Fn(Credential) -> bool) {
+        for (name, admission) in self.clone().admitted() {
+            if !admission.parent.clone().is_none_or(&is_intact) {
+                self.admit(name.clone(), String::new());
+            }
+        }
     }
 
     /// The servers whose admission has not been revoked.
@@ -65,7 +90,10 @@ impl Admissions {
     /// Records the log ID of the server with this key. Does nothing if it has not been admitted.
     pub fn announced(&mut self, key: &str, id: u64) {
         if let Some((name, _)) = self.by_key(key) {
-            self.0.insert(name.clone(), Admission { key: key.to_owned(), id: Some(id) });
+            self.0.insert(
+                name.clone(),
+                Admission { key: key.to_owned(), id: Some(id), parent: None },
+            );
         }
     }
 
@@ -77,7 +105,11 @@ impl Admissions {
 
 #[cfg(test)]
 mod tests {
+    use ecconfigd_accounts::{AccountChange, AccountEdit};
+
     use super::*;
+    use crate::Command;
+    use crate::tests::fixtures::{password, send, with_accounts};
 
     fn admissions(admitted: &[(&str, &str)]) -> Admissions {
         let mut admissions = Admissions::default();
@@ -121,5 +153,26 @@ mod tests {
         assert_eq!(names(&admissions), ["m1.b.example"]);
         assert!(admissions.has_other_key("m1.a.example", "a"));
         assert!(!admissions.has_other_key("m1.b.example", "b"));
+    }
+
+    #[test]
+    fn unused_admission_ends_with_its_account() {
+        let mut state = with_accounts(&["postmaster", "netops"]);
+        state.raise_format(PARENT_FORMAT);
+        for (name, account) in [("m1", "netops"), ("m2", "netops"), ("m3", "postmaster")] {
+            let sender = password(&state, account);
+            let admit = Command::AdmitMember { name: name.into(), key: format!("key of {name}") };
+            send(&mut state, &sender, admit, 0).unwrap();
+        }
+        state.admissions.announced("key of m1", 1);
+
+        let removal = AccountChange {
+            name: "netops".into(),
+            from: state.accounts.get("netops").cloned(),
+            edit: AccountEdit::Delete { revokes_nodes: false },
+        };
+        send(&mut state, &Credential::Host, Command::ChangeAccount(removal), 0).unwrap();
+
+        assert_eq!(names(&state.admissions), ["m1", "m3"]);
     }
 }

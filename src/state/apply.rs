@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use ecconfigd_git::refs::{BOOT, check_ref_names};
 use ecconfigd_momentum::{GLOBAL, is_same_node};
 
+use crate::admissions::admit_member;
 use crate::audit::rate;
 use crate::changes::record_commit;
 use crate::credentials::changes::{self as credentials, release_subcluster_name};
@@ -158,7 +159,7 @@ fn change(
             return Err(Rejection::NoSubcluster(series.subcluster.clone()));
         }
         Command::RecordTraffic(series) => state.traffic.record(series),
-        Command::AdmitMember { name, key } => state.admissions.admit(name.clone(), key.clone()),
+        Command::AdmitMember { name, key } => admit_member(state, name, key, &sender.credential),
         Command::RemoveMember { name } => state.admissions.admit(name.clone(), String::new()),
         Command::AnnounceMember { key, id } => state.admissions.announced(key, *id),
         Command::RaiseFormat { format } => {

@@ -138,7 +138,7 @@ pub(crate) fn apply(
             if *revokes_nodes {
                 state.node_keys.revoke(now, |key| key.creator.is_among_tokens(&ids));
             }
-            state.remove_orphaned_tokens();
+            state.remove_orphans();
         }
         ApiTokenChange::RecordUse { id, when } => {
             state.api_tokens.update(id, |token| token.last_used = token.last_used.max(Some(*when)));

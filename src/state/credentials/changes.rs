@@ -28,7 +28,7 @@ pub(crate) fn change_account(
     if change.edit == (AccountEdit::Delete { revokes_nodes: true }) {
         state.node_keys.revoke(now, |key| key.creator.accounts.contains(name));
     }
-    state.remove_orphaned_tokens();
+    state.remove_orphans();
     Ok(())
 }
 
@@ -46,7 +46,7 @@ pub(crate) fn release_subcluster_name(state: &mut State, name: &str, now: i64) {
     state.api_tokens.0.retain(|token| !token.rights.subclusters.is_empty());
     state.secret_keys.retire(name);
     state.changes.remove_subcluster(name);
-    state.remove_orphaned_tokens();
+    state.remove_orphans();
 }
 
 /// Deletes the rows that are no longer needed at this Unix time.
@@ -54,5 +54,5 @@ pub(crate) fn remove_expired(state: &mut State, now: i64) {
     state.node_keys.remove_expired(now);
     state.join_tokens.remove_expired(now);
     api_tokens::remove_expired(state, now);
-    state.remove_orphaned_tokens();
+    state.remove_orphans();
 }

@@ -7,6 +7,7 @@
 //! password or root ─┬─ API token ─┬─ join token ┄┄ node key
 //!                   │             └─ waiting change
 //!                   ├─ join token ┄┄ node key
+//!                   ├─ admission ┄┄ member
 //!                   └─ waiting change
 //! ```
 //!
@@ -166,8 +167,8 @@ impl State {
         ids
     }
 
-    /// Deletes the tokens whose chain is broken, so that they use up no budget, and no promotion revives them.
-    pub(crate) fn remove_orphaned_tokens(&mut self) {
+    /// Ends the tokens and admissions whose chain is broken, so that they use up no budget, and no promotion revives them.
+    pub(crate) fn remove_orphans(&mut self) {
         let before = self.clone();
         let is_intact = |credential| before.rights_of(&credential, BEFORE_ANY_EXPIRY).is_some();
         let creators = before.node_keys.valid().filter_map(|(_, key)| key.creator.token.as_ref());
@@ -184,6 +185,7 @@ impl State {
             }
         }
         self.join_tokens.0.retain_keys(|hash| is_intact(Credential::JoinToken(hash.to_owned())));
+        self.admissions.revoke_orphans(is_intact);
     }
 }
 
