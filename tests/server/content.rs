@@ -45,6 +45,13 @@ fn unsorted_and_duplicate_tree_entries_are_rejected() {
 }
 
 #[test]
+fn empty_directories_are_rejected() {
+    let repository = PushFixture::start();
+    let tree = repository.below(2, "mta1", &repository.tree(&[]));
+    repository.rejects_tree(&tree, "is an empty directory");
+}
+
+#[test]
 fn unsupported_modes_are_rejected() {
     let repository = PushFixture::start();
     for mode in ["100600", "100664", "100777", "40755", "140000", "20000", "0"] {
@@ -406,7 +413,7 @@ impl PushFixture {
     #[track_caller]
     fn tree(&self, entries: &[(&str, &[u8])]) -> String {
         let file = self.object("blob", b"");
-        let directory = self.object("tree", b"");
+        let directory = self.object("tree", &[b"100644 a\0", &bytes(&file)[..]].concat());
         let link = self.object("blob", b"nowhere");
         let entry = |&(mode, name): &(&str, &[u8])| {
             let id = match mode.trim_start_matches('0') {

@@ -6,7 +6,7 @@ use std::collections::HashSet;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::name_obstacle;
 use ecconfigd_repository::Error;
-use git2::{Odb, Repository, Tree, TreeEntry};
+use git2::{ObjectType, Odb, Oid, Repository, Tree, TreeEntry};
 
 const DIRECTORY: i32 = 0o040000;
 const FILE: i32 = 0o100644;
@@ -17,11 +17,12 @@ pub(super) const LINK: i32 = 0o120000;
 /// Checks each new tree.
 pub(super) struct TreeRules<'a> {
     odb: Odb<'a>,
+    empty_tree: Oid,
 }
 
 impl<'a> TreeRules<'a> {
     pub(super) fn new(repository: &'a Repository) -> Result<Self, Error> {
-        Ok(Self { odb: repository.odb()? })
+        Ok(Self { odb: repository.odb()?, empty_tree: Oid::hash_object(ObjectType::Tree, &[])? })
     }
 
     /// Rejects zero-padded modes (`zeroPaddedFilemode` in git fsck), which give the same directory a different ID.
@@ -50,6 +51,10 @@ impl<'a> TreeRules<'a> {
                 return Err(reject_path(&path, reason));
             }
             check_mode(&entry, &path)?;
+            // Rules and quotas go by files, so a directory without any would evade them. Git never creates one.
+            if entry.id() == self.empty_tree {
+                return Err(reject_path(&path, "is an empty directory"));
+            }
             let key = sort_key(&entry);
             if last >= key || !names.insert(name.to_owned()) {
                 return Err(reject_path(&path, "is a duplicate or unsorted tree entry"));
