@@ -192,3 +192,15 @@ fn token_cannot_revoke_another_token() {
     assert_eq!(reply.problem()["code"], "password-required");
     assert_eq!(bearer(&server, &victim, "/subclusters").send().status, 200);
 }
+
+#[test]
+fn login_token_cannot_make_a_deletion_final() {
+    let server = Server::start();
+    let token = create(&server, json!({ "name": "laptop", "login": true }));
+    let west = || bearer(&server, &token, "/subclusters/west");
+    west().method("PUT").json();
+    assert!(west().method("DELETE").status < 300);
+
+    assert_eq!(west().method("PUT").problem()["code"], "password-required");
+    server.curl("/subclusters/west").method("PUT").json();
+}
