@@ -57,13 +57,17 @@ pub fn take_baseline(
     before: ReleaseId,
     after: ReleaseId,
 ) -> Result<ProbeBaseline, Error> {
-    // A command knows only the installed configuration, so `follow_installed_listeners` runs it again after the reload.
-    let mut listeners = listeners(context, working_copy, after)?;
-    // Removing a listener is deliberate, but losing all of them is not.
-    if listeners.is_empty() {
-        listeners = committed_listeners(context, working_copy, before)?;
-    }
-    let targets = targets(rules, &listeners);
+    let (old_listeners, new_listeners) = match installed_listeners(context)? {
+        // A command knows only the installed configuration, so `follow_installed_listeners` runs it again after the reload.
+        Some(listeners) => (listeners, Vec::new()),
+        None => (
+            committed_listeners(context, working_copy, before)?,
+            committed_listeners(context, working_copy, after)?,
+        ),
+    };
+    // The listeners may have been in local edits or in a file outside the repository.
+    let running = if old_listeners.is_empty() { &new_listeners } else { &old_listeners };
+    let targets = targets(rules, running);
     let round = run_with_retry(context, &targets, MAX_REPLY_TIMEOUT);
     let mut baseline = ProbeBaseline::new(rules, targets, &round);
 
@@ -78,7 +82,7 @@ pub fn take_baseline(
     if !failures.is_empty() {
         context.emit(AgentEvent::ProbeFailedBeforeUpdate(&failures));
     }
-    baseline.follow_listeners(&listeners);
+    baseline.follow_listeners(&new_listeners);
     Ok(baseline)
 }
 

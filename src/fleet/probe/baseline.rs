@@ -8,7 +8,7 @@ use std::time::Duration;
 use ecconfigd_api::{ProbeRules, SmtpListener};
 use serde::{Deserialize, Serialize};
 
-use super::target::{listener_at, reachable, targets};
+use super::target::{is_internal, listener_at, reachable, targets};
 use super::{CheckOutcome, CheckResult, MIN_REPLY_TIMEOUT, ProbeCheck, ProbeRound, ProbeTarget};
 
 /// A reply may take this many times as long as the slowest one of the baseline.
@@ -75,6 +75,7 @@ impl ProbeBaseline {
 
     /// Drops the listeners and the extensions that the new configuration no longer has, and adds its new listeners.
     pub fn follow_listeners(&mut self, listeners: &[SmtpListener]) {
+        let before = self.targets.clone();
         // Endpoints that the rules name always stay. Otherwise, removing a listener is taken as deliberate, but losing
         // all of them is not.
         if self.rules.endpoints.is_empty() && !listeners.is_empty() {
@@ -82,28 +83,57 @@ impl ProbeBaseline {
         }
         for target in &mut self.targets {
             let Some(listener) = listener_at(listeners, target.endpoint) else { continue };
+            target.is_tls = listener.is_tls;
             target.checks.retain(|check| match check {
-                ProbeCheck::StartTls => listener.has_starttls || self.rules.starttls,
+                ProbeCheck::StartTls => {
+                    !listener.is_tls && (listener.has_starttls || self.rules.starttls)
+                }
                 ProbeCheck::Auth => listener.has_auth,
                 _ => true,
             });
         }
-        self.add_relay_checks_for_new_listeners(listeners);
-    }
 
-    /// Adds a target for each listener that has none, with only the relay checks that the baseline has elsewhere.
-    /// Nothing else is known to have worked there, but a closed port did not relay, so it must not begin to.
-    fn add_relay_checks_for_new_listeners(&mut self, listeners: &[SmtpListener]) {
-        for mut new in targets(&self.rules, listeners) {
+        let mut added = targets(&self.rules, listeners);
+        added.retain(|new| before.iter().all(|known| known.endpoint != new.endpoint));
+        for new in &mut added {
+            // Nothing is known to have worked there, but a closed port did not relay, so it must not begin to.
             new.checks.retain(|check| {
                 matches!(check, ProbeCheck::Reject(_))
-                    && self.targets.iter().any(|known| known.checks.contains(check))
+                    && before.iter().any(|known| known.checks.contains(check))
             });
-            if !new.checks.is_empty()
-                && self.targets.iter().all(|known| known.endpoint != new.endpoint)
-            {
-                self.targets.push(new);
+        }
+        for old in before {
+            if self.targets.iter().all(|kept| kept.endpoint != old.endpoint) {
+                self.keep_recipients(old, &mut added, listeners);
             }
+        }
+        self.targets.extend(added.into_iter().filter(|new| !new.checks.is_empty()));
+    }
+
+    /// Keeps checking the recipients that only the `removed` listener has accepted: at the `added` one with its port, or
+    /// else where they were, which fails.
+    fn keep_recipients(
+        &mut self,
+        mut removed: ProbeTarget,
+        added: &mut [ProbeTarget],
+        listeners: &[SmtpListener],
+    ) {
+        let receives_mail = |target: &&ProbeTarget| {
+            listener_at(listeners, target.endpoint)
+                .is_none_or(|listener| !is_internal(listener, listeners))
+        };
+        removed.checks.retain(|check| {
+            let mut others = self.targets.iter().chain(&*added).filter(receives_mail);
+            matches!(check, ProbeCheck::Accept(_))
+                && !others.any(|other| other.checks.contains(check))
+        });
+        if removed.checks.is_empty() {
+            return;
+        }
+        removed.checks.insert(0, ProbeCheck::Greeting);
+        match added.iter_mut().find(|new| new.endpoint.port() == removed.endpoint.port()) {
+            Some(moved) => moved.checks = [&removed.checks[..], &moved.checks].concat(),
+            None => self.targets.push(removed),
         }
     }
 
@@ -198,5 +228,34 @@ mod tests {
             baseline("", &round).reply_timeout.as_millis()
         };
         assert_eq!([2, 6000].map(timeout), [1500, 18_000]);
+    }
+
+    #[test]
+    fn recipients_follow_a_moved_listener_and_outlive_a_removed_one() {
+        let accept = Accept("c@d".into());
+        let relay = Reject("a@b".into());
+        let after = |listeners| {
+            let before = round(&[(Greeting, true), (accept.clone(), true), (relay.clone(), true)]);
+            let mut baseline = baseline(r#"accept = ( "c@d" ) reject = ( "a@b" )"#, &before);
+            baseline.follow_listeners(&parse_listeners(listeners).unwrap());
+            baseline.targets.remove(0)
+        };
+
+        let moved = after("192.0.2.1:25");
+        assert_eq!(moved.endpoint.to_string(), "192.0.2.1:25");
+        assert_eq!(moved.checks, [Greeting, accept.clone(), relay.clone()]);
+
+        let removed = after("0.0.0.0:587");
+        assert_eq!(removed.endpoint.to_string(), "127.0.0.1:25");
+        assert_eq!(removed.checks, [Greeting, accept.clone()]);
+    }
+
+    #[test]
+    fn listener_may_switch_to_implicit_tls() {
+        let mut baseline =
+            baseline("starttls = yes", &round(&[(Greeting, true), (StartTls, true)]));
+        baseline.follow_listeners(&parse_listeners("0.0.0.0:25 tls").unwrap());
+        assert!(baseline.targets[0].is_tls);
+        assert_eq!(checks(&baseline), [Greeting]);
     }
 }

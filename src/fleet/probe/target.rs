@@ -76,7 +76,7 @@ pub fn targets(rules: &ProbeRules, listeners: &[SmtpListener]) -> Vec<ProbeTarge
 }
 
 /// Whether other hosts can reach the mail server, but not this listener. It is meant to relay, as for a content filter.
-fn is_internal(listener: &SmtpListener, listeners: &[SmtpListener]) -> bool {
+pub(super) fn is_internal(listener: &SmtpListener, listeners: &[SmtpListener]) -> bool {
     let is_loopback = |listener: &SmtpListener| listener.endpoint.ip().is_loopback();
     is_loopback(listener) && !listeners.iter().all(is_loopback)
 }
