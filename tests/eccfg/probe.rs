@@ -214,3 +214,21 @@ fn later_breakage_is_reverted_by_a_new_agent_without_a_server() {
     watch.wait().unwrap();
     assert_eq!(site.node.read("a.conf"), "250 550");
 }
+
+#[test]
+fn change_that_leaves_only_loopback_listeners_is_reverted() {
+    let site = Site::new("probe { }");
+    let _peer = HealthyPeer::of(&site.server);
+    let port = site.endpoint.port();
+    let file = site.node.conf.join("a.conf");
+    let listeners = format!(
+        "grep -q LOCAL '{}' && echo 127.0.0.1:{port} || echo 0.0.0.0:{port}",
+        file.display()
+    );
+    let variables = [("ECCFG_LISTENERS", listeners.as_str())];
+    assert!(site.update("250 550 SIZE", &variables).0);
+
+    let (is_kept, printed) = site.update("250 550 LOCAL", &variables);
+
+    assert!(!is_kept && printed.contains("only on loopback addresses"), "{printed}");
+}

@@ -70,6 +70,7 @@ pub fn take_baseline(
     let targets = targets(rules, running);
     let round = run_with_retry(context, &targets, MAX_REPLY_TIMEOUT);
     let mut baseline = ProbeBaseline::new(rules, targets, &round);
+    baseline.was_public = running.iter().any(|listener| !listener.endpoint.ip().is_loopback());
 
     let failed = round.problems().filter(|result| result.has_failed());
     let mut failures: Vec<String> = failed.map(ToString::to_string).collect();
@@ -133,6 +134,10 @@ fn run_round(context: Context<'_>, targets: &[ProbeTarget], timeout: Duration) -
 /// # Errors
 /// The failing checks, once one has failed too often.
 pub fn verify_all(context: Context<'_>, baseline: &ProbeBaseline) -> Result<(), Box<NodeFailure>> {
+    if baseline.has_lost_public_listeners() {
+        let cause = "the mail server now listens only on loopback addresses";
+        return Err(probe_failure(vec![cause.to_owned()]));
+    }
     verify_sessions(context, baseline)?;
     match ProbeCommand::of(context) {
         Some(command) if baseline.has_command => command.verify(),
@@ -166,12 +171,13 @@ fn verify_sessions(context: Context<'_>, baseline: &ProbeBaseline) -> Result<(),
         match strikes.observe(&round) {
             ProbeVerdict::Passed => return Ok(()),
             ProbeVerdict::Repeat => sleep(ROUND_INTERVAL.saturating_sub(start.elapsed())),
-            ProbeVerdict::Failed(output) => {
-                let stage = FailureStage::Probe;
-                return Err(Box::new(NodeFailure { stage, output, ..NodeFailure::default() }));
-            }
+            ProbeVerdict::Failed(output) => return Err(probe_failure(output)),
         }
     }
+}
+
+fn probe_failure(output: Vec<String>) -> Box<NodeFailure> {
+    Box::new(NodeFailure { stage: FailureStage::Probe, output, ..NodeFailure::default() })
 }
 
 /// The result of [`survey`].

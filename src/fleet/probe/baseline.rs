@@ -23,6 +23,12 @@ pub struct ProbeBaseline {
     pub reply_timeout: Duration,
     /// Whether the site's own probe command passed.
     pub has_command: bool,
+    /// Whether other hosts could reach a listener.
+    #[serde(default)]
+    pub was_public: bool,
+    /// Whether the new configuration has listeners, and other hosts can reach none.
+    #[serde(default)]
+    is_loopback_only: bool,
     /// What they name is checked even if the new configuration drops it.
     rules: ProbeRules,
 }
@@ -46,7 +52,19 @@ impl ProbeBaseline {
         // An endpoint that did not even greet has nothing that a change could break.
         targets.retain(|target| target.checks.contains(&ProbeCheck::Greeting));
         let reply_timeout = (round.slowest_reply * SLOWDOWN).max(MIN_REPLY_TIMEOUT);
-        Self { targets, reply_timeout, has_command: false, rules: rules.clone() }
+        Self {
+            targets,
+            reply_timeout,
+            has_command: false,
+            was_public: false,
+            is_loopback_only: false,
+            rules: rules.clone(),
+        }
+    }
+
+    /// Whether the change shuts out all other hosts. No session from this node can show that.
+    pub fn has_lost_public_listeners(&self) -> bool {
+        self.was_public && self.is_loopback_only
     }
 
     /// Whether this check is part of the baseline.
@@ -75,6 +93,10 @@ impl ProbeBaseline {
 
     /// Drops the listeners and the extensions that the new configuration no longer has, and adds its new listeners.
     pub fn follow_listeners(&mut self, listeners: &[SmtpListener]) {
+        if !listeners.is_empty() {
+            self.is_loopback_only =
+                listeners.iter().all(|listener| listener.endpoint.ip().is_loopback());
+        }
         let before = self.targets.clone();
         // Endpoints that the rules name always stay. Otherwise, removing a listener is taken as deliberate, but losing
         // all of them is not.
