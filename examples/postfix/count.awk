@@ -8,10 +8,18 @@ BEGIN {
     counter["epoch"] = srand() "-" source
     while ((getline < saved) > 0) {
         if ($1 == "_recipients") recipients[$2] = $3 + 0
+        else if ($1 == "_log_name") own_names[$2]
         else counter[$1] = $2
     }
+    split(log_names, names, " ")
+    for (i in names) own_names[names[i]]
     split("delivered deferred failed unaccounted", outcomes, " ")
     for (i in outcomes) counter[outcomes[i]] += counter["_" outcomes[i]]
+}
+
+function is_own(line,    name) {
+    for (name in own_names) if (index(line, name "/") == 1) return 1
+    return 0
 }
 
 # Remembers the most frequent reply for a gate, without the addresses that would make each one unique.
@@ -81,9 +89,8 @@ source != "journal" {
     position += length($0) + 1
 }
 
-# Clients choose parts of a line, such as addresses, so each pattern starts at the program's name. A service in
-# master.cf can have a name of its own, such as postfix/submission or postfix-slow.
-match($0, / [^ ]+\[[0-9]+\]: /) && substr($0, RSTART + 1) ~ "^" syslog_name "[/-]" {
+# Clients choose parts of a line, such as addresses, so each pattern starts at the program's name.
+match($0, / [^ ]+\[[0-9]+\]: /) && is_own(substr($0, RSTART + 1)) {
     process = substr($0, RSTART + 1, RLENGTH - 3)
     text = substr($0, RSTART + RLENGTH)
     id = substr(text, 1, index(text, ":") - 1)
@@ -163,6 +170,8 @@ END {
         fractions = fractions sprintf("_%s %.6f\n", names[i], counter[names[i]] - whole)
     }
     printf "%s", fractions
+    # A process that outlives a reload still logs under its old name.
+    for (name in own_names) print "_log_name", name
     for (id in recipients) if (recipients[id] > 1 && kept++ < 10000) print "_recipients", id, recipients[id]
     for (gate in typical) if (typical[gate] != "") print gate "_reply", substr(typical[gate], 1, 200)
 }
