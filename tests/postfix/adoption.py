@@ -46,6 +46,7 @@ class Adoption(Fleet):
             shutil.copy(POSTFIX / "mail.key", "/etc/opendkim")
         for table in POSTFIX.glob("sql/*"):
             table.chmod(0o640)
+            shutil.chown(table, group="postfix")
 
     def adopt_and_deploy(self, site, listeners):
         self.connect()
@@ -70,6 +71,7 @@ class Adoption(Fleet):
 
         assert [run("postconf", option).stdout for option in ("-n", "-M")] == expected, "the settings differ"
         self.figure(f"{len(expected[0].splitlines())} parameters and {len(expected[1].splitlines())} services are equal")
+        assert run("stat", "-c", "%a %U:%G", POSTFIX / "mail.key").stdout == "600 root:root\n"
         assert run(*command.split(), "listeners").stdout.splitlines() == listeners
         report = self.json("nodes", "fresh")[0]
         assert (report["state"], report.get("probe")) == ("ok", None), report
