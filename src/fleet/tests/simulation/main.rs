@@ -332,6 +332,12 @@ fn promoting_global_ends_the_pause_of_a_frozen_subcluster() {
 }
 
 #[test]
+fn rollback_of_global_passes_the_stop_of_a_revert() {
+    let seed = 506_001_774_174_609;
+    explore(seed..seed + 1, Scenario::draw);
+}
+
+#[test]
 #[ignore = "takes minutes in an optimized build; run `.ci/extended simulation`"]
 fn rules_hold_in_many_scenarios() {
     let count = number_from("ECCONFIGD_SIMULATION_SCENARIOS");

@@ -235,7 +235,11 @@ impl Oracle {
     ) {
         let stable = self.ledger.subclusters[index].stable;
         let new_lines = history.files(candidate) & !history.files(stable);
-        let proven = history.tree(self.ledger.proven_global);
+        let mut proven = history.tree(self.ledger.proven_global);
+        // By rule 8, a rollback of `global` is proven at once. It can share lines with a stopped revert.
+        if self.ledger.previous_global == Some(history.tree(candidate.global)) {
+            proven |= history.tree(candidate.global);
+        }
         let is_held = self.ledger.stops.iter().filter(|stop| !stop.is_retried).any(|stop| {
             // A stop that only concerns `global` no longer holds back a subcluster that has no use for it.
             let changes_own = |push: &AcceptedPush| push.moves(index);

@@ -26,6 +26,8 @@ pub struct Ledger {
     pub(super) stops: Vec<OpenStop>,
     /// The last revision of `global` that was stable for all.
     pub(super) proven_global: Id,
+    /// The files of `global` that were proven before those, unless they have been undone.
+    pub(super) previous_global: Option<ChangeSet>,
 }
 
 #[derive(Clone)]
@@ -107,6 +109,7 @@ impl Ledger {
             accepted: Vec::new(),
             stops: Vec::new(),
             proven_global: view.heads[GLOBAL],
+            previous_global: None,
         }
     }
 }
@@ -701,6 +704,10 @@ impl Oracle {
             .proven_global()
             .map_or(step.view.heads[GLOBAL], |part| part.commit);
         let before = std::mem::replace(&mut self.ledger.proven_global, proven);
+        if history.tree(before) != history.tree(proven) {
+            let is_undone = self.ledger.previous_global == Some(history.tree(proven));
+            self.ledger.previous_global = (!is_undone).then(|| history.tree(before));
+        }
         let is_undo =
             |id: Id| history.log(before).any(|(old, _)| history.tree(old) == history.tree(id));
         for index in SUBCLUSTERS {
