@@ -109,7 +109,10 @@ impl WindowStatus {
             Some(time) => format!("opens {time}"),
             None if self.is_open => "is always open".to_owned(),
             None => {
-                format!("stays closed, because the server cannot read time zone {}", self.time_zone)
+                format!(
+                    "stays closed, because the servers disagree on the time or cannot read time zone {}",
+                    self.time_zone
+                )
             }
         }
     }

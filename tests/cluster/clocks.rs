@@ -1,9 +1,10 @@
 //! Members whose clocks disagree.
 
+use ecconfigd_base::time::unix_now;
 use nix::sys::signal::Signal;
 use serde_json::json;
 
-use crate::fixture::{Git, eventually, fails, succeeds, text};
+use crate::fixture::{Git, Report, eventually, fails, succeeds, text};
 use crate::machines::Machines;
 
 const HOUR: u64 = 60 * 60;
@@ -39,6 +40,19 @@ fn one_wrong_clock_is_reported_and_expires_nothing() {
     clone.write("notes.txt", "in time\n");
     clone.commit("Add notes");
     succeeds(clone.git(&["push"]));
+
+    for method in ["PUT", "DELETE"] {
+        machines.curl(1, "/subclusters/default/override").json(method, r#"{"node":"m0"}"#).json();
+    }
+    eventually("the member with the wrong clock leads", || machines.leader() == 0);
+    let report = Report::of("mta1");
+    machines.curl(0, "/subclusters?name=default").json("POST", &report).json();
+    let hold = json!({ "command": "hold", "node": "mta1", "expires_in": HOUR });
+    eventually("the node is held", || {
+        machines.curl(0, "/subclusters/default/rollout").json("POST", &hold).status == 200
+    });
+    let expires = machines.curl(0, "/nodes").send().json()[0]["hold"]["expires"].as_i64().unwrap();
+    assert!(expires.abs_diff(unix_now()).abs_diff(HOUR) < HOUR / 2, "{expires}");
 }
 
 #[test]

@@ -40,9 +40,9 @@ pub(crate) async fn drive(app: Arc<App>) {
     }
 }
 
-/// Plans after each commit, command and changed report. Returns if the system clock is stepped.
+/// Plans after each commit, command and changed report. Returns if the cluster's time is stepped.
 async fn lead(app: &Arc<App>, queue: &mut Receiver<PlannerJob>) {
-    let mut leader = LeaderState::default();
+    let mut leader = LeaderState::new(app);
     let mut changes = ChangeListener::for_assignments(app, &[]);
     let mut confirmed: Option<Instant> = None;
     // When the next step is due, if no event comes first.
@@ -62,7 +62,7 @@ async fn lead(app: &Arc<App>, queue: &mut Receiver<PlannerJob>) {
         // Failures that have already arrived come before the commit that woke this task.
         jobs.extend(std::iter::from_fn(|| queue.try_recv().ok()).take(MAX_PLANNER_REQUESTS));
         // `drive` then starts over, with a new state that follows the stepped clock.
-        if leader.has_clock_stepped() {
+        if leader.has_clock_stepped(app) {
             return;
         }
         let (requests, has_news) = sort_jobs(&mut leader, jobs);

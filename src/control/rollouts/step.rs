@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use ecconfigd_api::{GateVerdict, Release, RolloutOutcome, Timestamp};
 use ecconfigd_base::events;
-use ecconfigd_base::time::unix_now;
 use ecconfigd_changes::{SnapshotOverrides, active_settings};
 use ecconfigd_fleet::rollout::{
     Planner, PlannerCommand, PlannerInput, PlannerStep, RepositoryHead, RolloutEvent, RolloutState,
@@ -33,7 +32,7 @@ use crate::node_reports::{self, ReportBatch};
 
 /// How many steps may precede a response. One step can enable the next, and commits can interfere.
 const MAX_STEPS: usize = 4;
-/// The largest difference between the planner's clock and the system clock that is not a step.
+/// The largest difference between the planner's clock and the cluster's time that is not a step.
 const MAX_CLOCK_DIFFERENCE: Duration = Duration::from_secs(5);
 
 type Responder = oneshot::Sender<PlannerResponse>;
@@ -61,7 +60,7 @@ pub(super) struct LeaderState {
     heads: BTreeMap<String, RepositoryHead>,
     /// The planner's time follows the monotonic clock from here, so that a step of the system clock ends no deadline.
     started: Instant,
-    /// The same moment on the system clock.
+    /// The same moment in the cluster's time.
     leading_since: Timestamp,
     /// Whether a rollout is in progress or waits for a maintenance window, or a hold will expire.
     needs_tick: bool,
@@ -81,32 +80,38 @@ enum StepResult {
     Rejected(PlannerResponse),
 }
 
-impl Default for LeaderState {
-    fn default() -> Self {
+/// The cluster's time, with the fraction of a second from this host's clock.
+fn cluster_now(app: &App) -> Timestamp {
+    let own = node_reports::now();
+    let skew = app.log.time().now - own.seconds().cast_signed();
+    // A second may begin between the two readings.
+    if skew.abs() <= 1 { own } else { own.shifted(skew * 1000) }
+}
+
+impl LeaderState {
+    pub(super) fn new(app: &App) -> Self {
         Self {
             planner: Planner::default(),
             traffic: TrafficRecorder::default(),
             reports: CollectedReports::default(),
             heads: BTreeMap::new(),
             started: Instant::now(),
-            leading_since: node_reports::now(),
+            leading_since: cluster_now(app),
             needs_tick: false,
             unreadable_zones: BTreeSet::new(),
             is_failing: false,
         }
     }
-}
 
-impl LeaderState {
     fn time_of(&self, moment: Instant) -> Timestamp {
         self.leading_since.plus(moment.saturating_duration_since(self.started))
     }
 
-    /// Whether the times that the planner would store no longer match the system clock.
-    pub(super) fn has_clock_stepped(&self) -> bool {
+    /// Whether the times that the planner would store no longer match the cluster's time.
+    pub(super) fn has_clock_stepped(&self, app: &App) -> bool {
         let own = self.time_of(Instant::now());
-        let system = node_reports::now();
-        own.after(system).max(system.after(own)) > MAX_CLOCK_DIFFERENCE
+        let cluster = cluster_now(app);
+        own.after(cluster).max(cluster.after(own)) > MAX_CLOCK_DIFFERENCE
     }
 
     pub(super) fn restart_deadlines(&mut self) {
@@ -201,13 +206,14 @@ impl LeaderState {
             self.reports.remove_revoked(node);
         }
         let mut zones = self.read_zones(settings);
-        // The planner runs on this host's clock, and a wrong one must not open a maintenance window.
-        let is_clock_confirmed = app.log.time().confirms(unix_now());
+        let now = self.time_of(Instant::now());
+        // A time that may be wrong must not open a maintenance window.
+        let is_clock_confirmed = app.log.time().confirms(now.seconds().cast_signed());
         if !is_clock_confirmed {
             zones.clear();
         }
         let input = PlannerInput {
-            now: self.time_of(Instant::now()),
+            now,
             is_clock_confirmed,
             leading_since: self.leading_since,
             epoch: state.epoch(),

@@ -93,7 +93,8 @@ fn wait_card(status: &RolloutStatus) -> Card {
     });
     let hint = match (status.state, reason) {
         (RolloutPhase::Blocked, Some(WaitReason::Window)) => {
-            "Install tzdata on all servers and restart ecconfigd.".into()
+            "If the servers' clocks agree, install tzdata on all servers and restart ecconfigd."
+                .into()
         }
         (RolloutPhase::Blocked, _) => {
             Phrase::link("See why no node counts", url("nodes", &[("s", &status.subcluster)]))

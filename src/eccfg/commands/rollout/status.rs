@@ -321,7 +321,8 @@ fn commands(status: &RolloutStatus, context: &StatusContext<'_>) -> Vec<String> 
         }
         RolloutPhase::Paused => paused_commands(status, run),
         RolloutPhase::Blocked if awaits_window(status) => vec![
-            "To repair it, install tzdata on all servers and restart ecconfigd.".to_owned(),
+            "To compare the clocks, run `ecconfigd members` on a server.".to_owned(),
+            "If they agree, install tzdata on all servers and restart ecconfigd.".to_owned(),
             format!("To release it without waves, {}", run("promote")),
         ],
         RolloutPhase::Running if awaits_window(status) => {
