@@ -37,6 +37,7 @@ unseen="AmbientCapabilities KeyringMode RemoveIPC SystemCallArchitectures System
 check_equal "$( (sed -n 's/^try \([A-Za-z]*\).*/\1/p' lib/probe.sh | grep -v UMask && tr ' ' '\n' <<<"$unseen") | words)" \
     "$(sed -n '/^# Only/,/^$/s/^\([A-Za-z]*\)=.*/\1/p' "$unit_file" | words)" "every directive in the unit is covered"
 for setting in KeyringMode=private RemoveIPC=yes SystemCallArchitectures=native SystemCallErrorNumber=1 \
-    AmbientCapabilities= LimitNOFILE=65536 TasksMax=1024 MemoryHigh=1073741824 MemoryMax=2936012800; do
+    AmbientCapabilities= LimitNOFILE=65536 TasksMax=1024 MemoryHigh=1073741824 \
+    "MemoryMax=$(sed -n 's/^MemoryMax=//p' "$unit_file" | numfmt --from=iec)"; do
     check_equal "${setting#*=}" "$(unit "${setting%%=*}")" "systemd has $setting"
 done
