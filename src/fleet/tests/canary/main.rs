@@ -45,9 +45,12 @@ const fn defers(before: f64, after: f64) -> Experiment {
     Experiment { usual_deferrals: before, ..bad(Damage::Defers((after - before) / (1.0 - before))) }
 }
 
-/// Each scenario, its number of rollouts, and the percentage that may be stopped. The widest ranges only show a limit.
-///
-/// The closer a rate lies to its bound, the more rollouts its row needs, so that it does not fail by chance.
+const PAGE: &str = include_str!("../../../../docs/canary-analysis.md");
+/// The seed of the rates on that page. The method was developed with seed 0, so its rates there could be too good.
+const PUBLISHED_SEED: u64 = 1;
+
+/// Each scenario, its number of rollouts, and the percentage that may be stopped. The widest ranges have no goal, and
+/// are only compared with [`PAGE`].
 const ROWS: [(&str, Experiment, u64, RangeInclusive<f64>); 22] = [
     ("good", GOOD, 4000, 0.0..=1.9),
     (
@@ -138,8 +141,7 @@ fn run_on_all_cores(scenario: &Experiment, first_seed: u64, count: u64) -> Vec<S
 fn error_rates() {
     let limit = number_from("ECCONFIGD_SIMULATION_SCENARIOS");
     let limit = limit.unwrap_or(if cfg!(debug_assertions) { 2 } else { u64::MAX });
-    // The method was developed with seed 0, so its rates there could be too good.
-    let seed = number_from("ECCONFIGD_TEST_SEED").unwrap_or(1);
+    let seed = number_from("ECCONFIGD_TEST_SEED").unwrap_or(PUBLISHED_SEED);
     println!(
         "| release and conditions | rollouts | stopped | within the bake time | median time | undecided |"
     );
@@ -160,13 +162,19 @@ fn error_rates() {
         times.sort_by(f64::total_cmp);
         let median =
             times.get(times.len() / 2).map_or("-".to_owned(), |time| format!("{time:.0} s"));
-        println!("| {name} | {count} | {stopped:.1} % | {early:.1} % | {median} | {held:.1} % |");
+        let row = format!(
+            "| {name} | {count} | {stopped:.1} % | {early:.1} % | {median} | {held:.1} % |"
+        );
+        println!("{row}");
 
         if count < full_count {
             eprintln!("not checked: {name} needs {full_count} rollouts");
-        } else if !allowed.contains(&stopped) {
+        } else if !allowed.contains(&stopped) || seed == PUBLISHED_SEED && !PAGE.contains(&row) {
             misses.push(name);
         }
     }
-    assert!(misses.is_empty(), "these rows exceed their bounds: {misses:?}");
+    assert!(
+        misses.is_empty(),
+        "these rows exceed their bounds or differ from the page: {misses:?}"
+    );
 }
