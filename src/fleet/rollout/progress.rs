@@ -116,8 +116,12 @@ fn progress(
     let handled = agent.handled.filter(|handled| handled.epoch == input.epoch);
     // A failure counts before the node's wave too, and on an earlier candidate, whose change this one contains.
     let has_failed = agent.failed.is_some_and(|failed| {
-        candidate_ids.contains(&failed.release) && failed.attempt >= state.attempt
-            || failed.generation >= rollout.generation && rollout.has_superseded(failed.release)
+        let is_unretried = failed.attempt >= state.attempt;
+        // A trial that began before this rollout may have left the node unable to try the candidate.
+        let is_still_harmed = is_unretried && agent.health == NodeHealth::Unhealthy;
+        let is_relevant = failed.generation >= rollout.generation || is_still_harmed;
+        candidate_ids.contains(&failed.release) && is_unretried
+            || rollout.has_superseded(failed.release) && is_relevant
     });
     // The failure's numbers are valid only if the node has handled an assignment of this epoch.
     if has_failed && handled.is_some() {

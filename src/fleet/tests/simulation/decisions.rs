@@ -247,3 +247,10 @@ fn freeze_is_shown_where_it_holds_back_a_release() {
     fleet.then(Step::Freeze(GLOBAL, false)).wait(LATER);
     assert_eq!([EAST, WEST, LAB].map(|subcluster| fleet.0.phase(subcluster)), [Complete; 3]);
 }
+
+#[test]
+fn commit_during_a_failing_trial_does_not_hide_the_failure() {
+    let mut fleet = Fleet::new();
+    fleet.commit(EAST, 0, Impact::KillsMailServer, Pace::Planned).change(EAST, 1).wait(30);
+    fleet.expect(EAST, Stopped, &[(2, 1), (1, 1)]);
+}

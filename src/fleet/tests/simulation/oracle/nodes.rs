@@ -136,6 +136,12 @@ impl NodeFacts {
         self.struggles.contains(&release)
     }
 
+    /// Whether the leader knows the node as unhealthy, and a release after `stable` has failed on it.
+    pub(super) fn is_harmed_since(&self, history: &CommitGraph, stable: ReleaseId) -> bool {
+        self.known.is_some_and(|truth| truth.is_unhealthy)
+            && self.struggles.iter().any(|failed| history.is_newer(*failed, stable))
+    }
+
     fn allow_retries(&mut self) {
         (self.failed, self.interrupted, self.unresolved, self.failure) = Default::default();
     }

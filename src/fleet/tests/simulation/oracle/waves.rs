@@ -410,6 +410,7 @@ impl Oracle {
             let is_own = record.spec.subcluster == index && self.may_count(node);
             let is_guilty = had_trouble(record.troubled_until.max(record.blamed_at))
                 || record.has_struggled_with(stop.release.id())
+                || record.is_harmed_since(history, stop.base.id())
                 || history.has(stop.release.id(), node, Impact::FailsAtOnce);
             let rule = if had_trouble(record.suspect_at) {
                 Rule::UnhealthyIsNotOk
