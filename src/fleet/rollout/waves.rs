@@ -52,6 +52,11 @@ pub(super) struct WaveTimers {
     since: Timestamp,
     /// When the leader began to wait for each node that has to respond, sorted by bucket.
     awaited: Vec<(u64, Timestamp)>,
+    /// The deadline of each node that had one at the last step, sorted by bucket.
+    deadlines: Vec<(u64, Timestamp)>,
+    /// The same for the superseded rollout. These apply until the node reports again, or frequent commits would keep a
+    /// dead node from ever timing out.
+    inherited: Vec<(u64, Timestamp)>,
     /// While the bake time is running: when it would have started if it had run without interruption.
     bake_start: Option<Timestamp>,
     /// Whether this leader has stopped waiting for the nodes that its predecessor counted.
@@ -74,6 +79,14 @@ impl WaveTimers {
     /// When a node times out, or `None` if the rollout expects nothing from it. [`Self::apply_deadlines`] must have
     /// filled in its `awaited_since`.
     pub(super) fn deadline(&self, node: &NodeProgress<'_>, rollout: &Rollout) -> Option<Timestamp> {
+        if node.seen <= self.since
+            && node.is_counted()
+            && node.progress != Progress::Failed
+            && let Ok(index) =
+                self.inherited.binary_search_by_key(&node.bucket, |(bucket, _)| *bucket)
+        {
+            return Some(self.inherited[index].1);
+        }
         // Silence before this leader's time does not count, because the node may have had nobody to report to.
         let silent_since = node.seen.max(self.since);
         let since = match node.progress {
@@ -88,19 +101,24 @@ impl WaveTimers {
     }
 
     /// Fills in since when each node has been awaited, and marks those that have missed their deadlines as timed out.
+    /// Returns the deadlines, by bucket.
     pub(super) fn apply_deadlines(
         &self,
         nodes: &mut [NodeProgress<'_>],
         rollout: &Rollout,
         now: Timestamp,
-    ) {
+    ) -> Vec<(u64, Timestamp)> {
         let mut awaited_since = self.awaited_since_lookup();
+        let mut deadlines = Vec::new();
         for node in nodes {
             node.awaited_since = awaited_since(node.bucket);
-            if self.deadline(node, rollout).is_some_and(|deadline| now > deadline) {
+            let Some(deadline) = self.deadline(node, rollout) else { continue };
+            deadlines.push((node.bucket, deadline));
+            if now > deadline {
                 node.progress = Progress::TimedOut;
             }
         }
+        deadlines
     }
 
     /// How many counted nodes have reported only to members that this leader cannot reach, and their deadline.
@@ -160,7 +178,7 @@ impl WaveTimers {
     }
 
     /// Returns the progress of each node of the subcluster `name`. Starts a timer for each node that now has to
-    /// respond, and drops the timers of the others. All timers start over with a new rollout. Also suspends the bake
+    /// respond, and drops the timers of the others. A new rollout keeps only the deadlines. Also suspends the bake
     /// timer during a pause, and counts the nodes of the previous leader's census that are still missing.
     ///
     /// `earlier` only saves work. It is empty, or the previous result within this planning step.
@@ -173,7 +191,19 @@ impl WaveTimers {
         earlier: Vec<NodeProgress<'a>>,
     ) -> Vec<NodeProgress<'a>> {
         if !self.belong_to(rollout) {
-            *self = Self { generation: rollout.generation, since: input.now, ..Self::default() };
+            // The earlier rollout comes back if a step could not be stored.
+            let is_successor =
+                !rollout.superseded.is_empty() && rollout.generation > self.generation;
+            *self = Self {
+                generation: rollout.generation,
+                since: input.now,
+                inherited: if is_successor {
+                    std::mem::take(&mut self.deadlines)
+                } else {
+                    Vec::new()
+                },
+                ..Self::default()
+            };
         }
         // A `resume` that could not be stored must not leave the bake timer running.
         if state.is_paused() {
@@ -187,7 +217,7 @@ impl WaveTimers {
         self.awaited = awaited
             .map(move |bucket| (bucket, awaited_since(bucket).unwrap_or(input.now)))
             .collect();
-        self.apply_deadlines(&mut nodes, rollout, input.now);
+        self.deadlines = self.apply_deadlines(&mut nodes, rollout, input.now);
         if !self.knows_all_nodes {
             self.missing = count_missing(input, state, &rollout.census, &nodes);
             self.knows_all_nodes = self.missing == 0;
@@ -340,7 +370,11 @@ pub(super) fn find_stop_cause(
     timers: &mut WaveTimers,
 ) -> Option<StopCause> {
     let state = draft.states.get(name)?;
-    let rollout = state.rollout_in_waves()?;
+    let Some(rollout) = state.rollout_in_waves() else {
+        // After a promotion, nothing keeps these up to date.
+        timers.deadlines.clear();
+        return None;
+    };
     let nodes = timers.observe(draft.input, name, state, rollout, Vec::new());
     let mut failed: Vec<_> = nodes.iter().filter(|node| node.has_failed()).collect();
 

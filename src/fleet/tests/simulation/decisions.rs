@@ -254,3 +254,13 @@ fn commit_during_a_failing_trial_does_not_hide_the_failure() {
     fleet.commit(EAST, 0, Impact::KillsMailServer, Pace::Planned).change(EAST, 1).wait(30);
     fleet.expect(EAST, Stopped, &[(2, 1), (1, 1)]);
 }
+
+#[test]
+fn frequent_commits_do_not_hide_a_dead_canary() {
+    let mut fleet = Fleet::new();
+    fleet.change(EAST, 0).then(Step::Node(0, NodeStep::PowerOff(3600)));
+    for _ in 0..4 {
+        fleet.wait(30).change(EAST, 1);
+    }
+    fleet.expect(EAST, Stopped, &[(2, 1), (1, 1)]);
+}
