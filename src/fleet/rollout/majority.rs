@@ -221,7 +221,10 @@ fn answer(
     let was_fetched = |release: &ReleaseHeads| {
         [Some(release.own.commit), Some(release.global.commit)].contains(&node.fetched)
     };
-    releases_of_rollout().any(was_fetched).then_some(Answer::Vanished)
+    // Fetches are not stored, so a restart of the server loses them.
+    let may_have_fetched =
+        agent.has_mail_server && rollout.started.max(node.seen) < input.leading_since;
+    (may_have_fetched || releases_of_rollout().any(was_fetched)).then_some(Answer::Vanished)
 }
 
 /// Counts the votes on a candidate that all nodes are assigned, and acts on them. With a majority, it marks the

@@ -264,3 +264,10 @@ fn frequent_commits_do_not_hide_a_dead_canary() {
     }
     fleet.expect(EAST, Stopped, &[(2, 1), (1, 1)]);
 }
+
+#[test]
+fn release_without_waves_stops_if_no_mail_server_reports_to_the_next_leader() {
+    let mut fleet = Fleet::new();
+    fleet.then(Step::Node(4, NodeStep::PowerOff(3600))).change(LAB, 0).then(Step::Election(2));
+    fleet.wait(LATER).expect(LAB, Stopped, &[(1, 1)]);
+}
