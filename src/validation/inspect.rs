@@ -203,7 +203,8 @@ pub fn inspect_nodes(
     Ok(effective_diff(&before, &after, different, Some(name)))
 }
 
-/// The names of the `known` nodes that are not known to read one of the `changed` paths on either side.
+/// The names of the `known` nodes that are not known to read, on either side, one of the `changed` paths with the most
+/// readers. A node that reads only its own changed file proves nothing about one that the others share.
 ///
 /// Only includes can be followed. Unless an included file has changed too, any node may read another file, except in
 /// another node's directory.
@@ -215,18 +216,32 @@ pub fn unaffected_nodes(
 ) -> io::Result<BTreeSet<String>> {
     let mut unaffected: BTreeSet<String> = known.iter().map(|node| node.name.clone()).collect();
     let mut not_included = changed.clone();
+    let mut most_readers = 0;
+    let mut affected = BTreeSet::new();
     for files in [before, after] {
         let site = Site::read_configuration(&ForNodes { files, nodes: known, are_all: false })?;
         let configuration = site.configuration();
-        let mut readers = NodeSet::default();
+        let known = configuration.nodes().known();
+        let mut widest = NodeSet::default();
         for path in changed {
-            readers |= configuration.readers(path);
+            let readers = configuration.readers(path) & &known;
+            if readers.len() > most_readers {
+                most_readers = readers.len();
+                widest = NodeSet::default();
+                affected.clear();
+            }
+            if readers.len() == most_readers {
+                widest |= &readers;
+            }
         }
-        for reader in readers.iter() {
-            unaffected.remove(&configuration.nodes()[reader].name);
-        }
+        affected.extend(widest.iter().map(|reader| configuration.nodes()[reader].name.clone()));
         not_included.retain(|path| !site.configurations.is_read(path));
     }
+    unaffected.retain(|node| !affected.contains(node));
+    if most_readers > 1 {
+        return Ok(unaffected);
+    }
+
     let has_included_file = not_included.len() < changed.len();
     let directories = not_included.iter().filter_map(|path| path.split('/').next());
     for directory in BTreeSet::from_iter(directories.map(str::to_ascii_lowercase)) {
@@ -463,6 +478,8 @@ mod tests {
             ("mta2/main.cf", "mta1 mta3"),
             ("mta2/main.cf mta1/ecelerity.conf", "mta3"),
             ("default/policy.lua mta2/notes.txt", ""),
+            ("mta1/ecelerity.conf default/ecelerity.conf", "mta1"),
+            ("mta1/notes.txt default/ecelerity.conf", "mta1"),
             ("README.md default/ecelerity.conf", "mta1"),
         ] {
             let changed = paths.split(' ').map(str::to_owned).collect();

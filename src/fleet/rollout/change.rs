@@ -107,8 +107,8 @@ pub trait ChangeLog {
         Some(BTreeMap::new())
     }
 
-    /// The nodes that are known to read none of the files that differ between two releases, or `None` if the files
-    /// cannot be read. This evaluates both releases, so it is too slow for every step.
+    /// The nodes that are known to read none of the most widely read files that differ between two releases, or `None`
+    /// if the files cannot be read. This evaluates both releases, so it is too slow for every step.
     fn unaffected_nodes(
         &self,
         _subcluster: &str,
