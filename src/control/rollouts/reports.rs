@@ -128,12 +128,14 @@ impl CollectedReports {
         Some(is_changed)
     }
 
-    /// Drops the reports that a member no longer keeps. Returns whether the table had any of them.
+    /// Drops the reports without a key that a member no longer keeps. Returns whether the table had any of them.
     fn evict(&mut self, member: &Arc<str>, evicted: &[String]) -> bool {
         let mut is_changed = false;
         for node in evicted {
+            // While a node's key is replaced, it has no report for a moment. Its wave must not take in another node.
+            let is_registered = self.nodes.get(node).is_some_and(|observation| observation.has_key);
             // Another member may have a report of a node that this one has only evicted.
-            if self.sources.get(node) == Some(member) {
+            if !is_registered && self.sources.get(node) == Some(member) {
                 self.sources.remove(node);
                 is_changed = true;
             }
@@ -256,9 +258,15 @@ mod tests {
         let evicted = || ReportBatch { evicted: vec!["mta1".into()], ..empty() };
         let removed = ReportBatch { removed: vec!["mta1".into()], ..empty() };
         let mut reports = CollectedReports::default();
-        for (member, change, count) in [("b", evicted(), 1), ("a", evicted(), 0), ("b", removed, 0)]
-        {
-            reports.record("a", batch(0, ""), now());
+        for (member, change, has_key, count) in [
+            ("b", evicted(), false, 1),
+            ("a", evicted(), false, 0),
+            ("a", evicted(), true, 1),
+            ("b", removed, true, 0),
+        ] {
+            let mut first = batch(0, "");
+            first.observations[0].1.has_key = has_key;
+            reports.record("a", first, now());
             reports.record(member, change, now());
             assert_eq!((reports.nodes.count(), reports.sources.len()), (count, count));
         }
