@@ -40,7 +40,7 @@ impl AgentRun {
             && (must_reload || self.must_load_local_commit(files, outcome));
         let is_changing = (target != current || must_adopt) && !self.blocked.contains(&target);
         // Leaving a bad release needs neither a baseline nor a trial, which could only return to it.
-        if is_changing && self.must_skip_trial(memory, current, target, outcome) {
+        if is_changing && self.must_skip_trial(memory, files, target, outcome) {
             return self.install_action(memory, files, target, Handover::Direct);
         }
 
@@ -158,15 +158,17 @@ impl AgentRun {
     fn must_skip_trial(
         &self,
         memory: &AgentMemory,
-        current: ReleaseId,
+        files: &impl NodeFiles,
         target: ReleaseId,
         outcome: AgentOutcome,
     ) -> bool {
+        let current = files.current();
         // Without a server, a node changes its files only to revert.
         if self.request.is_offline {
             return true;
         }
-        if self.is_new_without_waves(memory, target) {
+        if self.is_new_without_waves(memory, target) || self.is_untried_undo(memory, files, target)
+        {
             return false;
         }
         // A trial of the installed release could rule out the node's only fallback.
@@ -289,6 +291,24 @@ impl AgentRun {
         self.assignment.kind == AssignmentKind::Newest
             && release == self.assignment.release.id()
             && ![memory.installed, memory.last_stable].contains(&Some(release))
+    }
+
+    /// Whether an undo takes the node from a working candidate to other files than its last stable ones. They may have
+    /// stopped working since they were replaced, so they need a trial.
+    fn is_untried_undo(
+        &self,
+        memory: &AgentMemory,
+        files: &impl NodeFiles,
+        release: ReleaseId,
+    ) -> bool {
+        let current = files.current();
+        let is_working = memory.installed == Some(current)
+            && !memory.reload_pending
+            && !self.has_failed(memory, current);
+        is_working
+            && release == self.assignment.stable.id()
+            && files.is_newer(release, current)
+            && !memory.has_worked(files, release)
     }
 
     /// Whether this run still has to reload the mail server. A reload that has failed stays pending, but repeating

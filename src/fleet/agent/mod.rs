@@ -703,4 +703,18 @@ mod tests {
         let action = update(&mut memory, release(1), assignment_of(stable), &steps);
         assert_eq!(action, AgentAction::Adopt { is_trial: false, may_restart: false });
     }
+
+    #[test]
+    fn undo_to_older_files_gets_a_trial_on_a_node_that_runs_a_candidate() {
+        let candidate = release(11);
+        let undo = release(21);
+        let mut memory = AgentMemory::bootstrapped(release(1).id(), None);
+        memory.installed = Some(candidate.id());
+        let assignment = Assignment { reverted_at: 1, ..assignment_of(undo) };
+
+        assert_eq!(
+            update(&mut memory, candidate, assignment, &[HEALTHY]),
+            AgentAction::Install { release: undo.id(), is_trial: true, may_restart: false }
+        );
+    }
 }
