@@ -93,6 +93,20 @@ fn node_restarts_in_its_wave_and_again_when_it_leaves_the_release() {
     pull_until(&passed);
     machine.ok("rollout abort");
     pull_until(&format!("{passed}{old_line}\n"));
+
+    // Without its waves, the option restarts nothing. Neither may the abort of a later, unrelated change.
+    let restarts = started();
+    succeeds(machine.run("rollout retry"));
+    succeeds(machine.run("rollout promote"));
+    clone.push_file("default/notes.txt", "harmless\n");
+    eventually("the node has the unrelated change", || {
+        machine.run("pull --auto");
+        machine.has("default/notes.txt")
+    });
+    machine.ok("rollout abort");
+    machine.run("pull --auto");
+    assert!(!machine.has("default/notes.txt"));
+    assert_eq!(started(), restarts);
 }
 
 #[test]

@@ -69,6 +69,12 @@ pub(super) fn prepare<'a>(
     if is_trial && run.state.memory.installed != Some(run.current) {
         recovery::prepare_standby(run);
     }
+    let restart_on_revert = if is_trial && may_restart && mail_server.can_restart() {
+        restart::needed_after_revert(context, run.working_copy, change)?
+    } else {
+        None
+    };
+    run.state.memory.may_have_restarted |= restart_on_revert.is_some();
     if let Err(error) = run.store() {
         // A revert must go ahead even if the bad release has filled the disk.
         let is_revert = !is_trial && run.state.memory.is_recovering;
@@ -87,11 +93,6 @@ pub(super) fn prepare<'a>(
         return Ok(None);
     }
 
-    let restart_on_revert = if may_restart && mail_server.can_restart() {
-        restart::needed_after_revert(context, run.working_copy, change)?
-    } else {
-        None
-    };
     let trial = MailServerTrial {
         mail_server,
         method: LoadMethod::restart_if(restart_on_revert.is_some()),

@@ -38,7 +38,7 @@ pub struct AgentMemory {
     /// Whether the mail server was unhealthy before `installed` was installed, and has been ever since.
     pub was_unhealthy: bool,
     /// Whether the mail server may have been restarted with a release that is not stable. Leaving that release may
-    /// then need another restart.
+    /// then need another restart. The caller sets this before it restarts the mail server in a trial.
     pub may_have_restarted: bool,
     /// The releases before the last changes of options that need a restart, newest last.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -283,10 +283,9 @@ impl AgentMemory {
 
     /// Records the start of a trial. Assumes the worst, because this is what the next run finds if the node crashes
     /// during the trial.
-    pub(super) fn begin_trial(&mut self, release: ReleaseId, may_restart: bool) {
+    pub(super) fn begin_trial(&mut self, release: ReleaseId) {
         self.trial = Some(release);
         self.reload_pending = true;
-        self.may_have_restarted |= may_restart;
     }
 
     /// Drops every record that `release` has failed or was interrupted.

@@ -179,12 +179,8 @@ impl AgentRun {
         let action = self.decide(memory, files);
         let current = files.current();
         match action {
-            AgentAction::Install { release, is_trial: true, may_restart } => {
-                memory.begin_trial(release, may_restart)
-            }
-            AgentAction::Adopt { is_trial: true, may_restart } => {
-                memory.begin_trial(current, may_restart)
-            }
+            AgentAction::Install { release, is_trial: true, .. } => memory.begin_trial(release),
+            AgentAction::Adopt { is_trial: true, .. } => memory.begin_trial(current),
             // A crash after the swap must not leave the mail server on the previous files.
             AgentAction::Install { .. } | AgentAction::Force(_) | AgentAction::TryWithoutEdits => {
                 memory.reload_pending |= self.request.has_mail_server

@@ -404,6 +404,7 @@ impl Node {
         self.read_files(around);
         let is_restart = may_restart && self.spec.can_restart && self.needs_restart(history);
         if is_restart {
+            self.memory.may_have_restarted |= is_trial;
             self.mail_server.started_with = self.restart_changes(history);
         }
         around.oracle.on_load(history, self, Load { is_trial, is_restart, was_healthy });
