@@ -257,3 +257,18 @@ fn node_and_slow_mail_server_agree_after_kills_at_random_moments() {
     }
     println!("{rounds} kills; (verdict, finished, new file was live): {outcomes:?}");
 }
+
+#[test]
+fn change_that_waits_at_boot_gets_a_trial_once_the_mail_server_has_started() {
+    let site = Site::new(3);
+    let _peer = HealthyPeer::of(&site.server);
+    assert!(site.pull("--auto").status.success());
+    let record = site.machine.etc(".eccfg/conf/boot-id");
+    assert!(record.exists());
+    fs::write(record, "an earlier boot").unwrap();
+    site.healthy_if("! mkdir $runs.started && ! grep -q sick $runs");
+    site.clone.push_file("default/a.conf", "sick\n");
+
+    assert_eq!(site.pull("--auto").status.code(), Some(9));
+    assert_eq!(site.live(), "first\n");
+}

@@ -25,6 +25,7 @@ use super::reload::reload_command;
 use super::shell::{CommandFailure, ShellCommand, configured_command, has_succeeded};
 use super::traffic::around_reload;
 use crate::drift::record_installed_edits;
+use crate::node::moment;
 use crate::probe::{follow_installed_listeners, verify_all};
 use crate::rejection::reject;
 use crate::{AgentEvent, Context, Error};
@@ -33,6 +34,8 @@ use crate::{AgentEvent, Context, Error};
 pub const HEALTH_VARIABLE: &str = "ECCFG_HEALTH";
 /// The command that restarts the mail server. It has no default.
 pub const RESTART_VARIABLE: &str = "ECCFG_RESTART";
+/// Holds the boot ID at the last automatic update.
+const BOOT_FILE: &str = "boot-id";
 /// An empty file whose modification time is that of the last health check. Setting it needs no disk space and no sync.
 const HEALTH_STAMP: &str = "health-checked";
 /// The timeout of a health check that does not follow a reload.
@@ -180,6 +183,22 @@ impl<'a> MailServer<'a> {
     /// When [`Self::load`] last started.
     pub fn loaded_at(&self) -> Option<SystemTime> {
         self.loaded_at.get()
+    }
+
+    /// Gives the mail server up to `time_limit` to start, once after each boot of the machine. Returns whether this
+    /// was that time.
+    pub fn wait_after_boot(&self, time_limit: Duration) -> bool {
+        let boot = moment::boot();
+        let has_rebooted =
+            console::read_record(self.context, BOOT_FILE).is_some_and(|last| last != boot);
+        if has_rebooted {
+            // The caller checks the health again, and reports a failure.
+            let _ = self.wait_for_health(time_limit, || Ok(()));
+            // Deleting works on a full disk too, where each revert would otherwise wait again.
+            let _ = console::record_path(self.context, BOOT_FILE).map(std::fs::remove_file);
+        }
+        console::write_record(self.context, BOOT_FILE, &boot);
+        has_rebooted
     }
 
     /// Runs the health check once.

@@ -139,12 +139,12 @@ pub(crate) fn record_path(context: Context<'_>, name: &str) -> Option<PathBuf> {
     context.is_node().then(|| paths.state.join(name))
 }
 
-fn read_record(context: Context<'_>, name: &str) -> Option<String> {
+pub(super) fn read_record(context: Context<'_>, name: &str) -> Option<String> {
     fs::read_to_string(record_path(context, name)?).ok()
 }
 
 /// Stores `text` in the record `name`, and returns whether it differs from the previous one.
-fn write_record(context: Context<'_>, name: &str, text: &str) -> bool {
+pub(super) fn write_record(context: Context<'_>, name: &str, text: &str) -> bool {
     let Some(path) = record_path(context, name) else { return false };
     if fs::read_to_string(&path).is_ok_and(|stored| stored == text) {
         return false;

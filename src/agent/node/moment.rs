@@ -63,7 +63,8 @@ fn start_ticks(process: &Path, name: &str) -> Option<u64> {
     from_third.split(' ').nth(22 - 3)?.parse().ok()
 }
 
-fn boot() -> String {
+/// The kernel's boot ID.
+pub fn boot() -> String {
     let id = fs::read_to_string("/proc/sys/kernel/random/boot_id");
     id.unwrap_or_default().trim_end().to_owned()
 }

@@ -81,6 +81,10 @@ impl Execution<'_> {
         // The health says nothing about another working copy, which therefore never gets a trial.
         let mail_server = self.commands.mail_server.as_ref().filter(|_| self.is_node);
         let Some(mail_server) = mail_server else { return ActionResult::Failed };
+        // A mail server that is still starting would count as already unhealthy, and get a release without a trial.
+        if self.update.mode.is_automatic && mail_server.wait_after_boot(self.time_limit()) {
+            self.update.known_failure.set(None);
+        }
         self.events.health_failure = match self.update.known_failure.take() {
             None => mail_server.check_health().and_then(|()| probe::verify_guard(self)).err(),
             found => found,
