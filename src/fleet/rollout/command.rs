@@ -3,7 +3,9 @@
 //! Starting a *generation* sends all nodes of a subcluster a new assignment. A *stop* is what a failed or aborted
 //! rollout leaves behind, and holds back its changes until they are undone or retried.
 
-use ecconfigd_api::{NodeHold, Release, ReleaseId, RolloutAction, RolloutPhase, RolloutStatus};
+use ecconfigd_api::{
+    AssignmentKind, NodeHold, Release, ReleaseId, RolloutAction, RolloutPhase, RolloutStatus,
+};
 use ecconfigd_momentum::GLOBAL;
 use serde::{Deserialize, Serialize};
 
@@ -105,7 +107,7 @@ pub(super) fn execute(draft: &mut Draft<'_>, command: &PlannerCommand) -> Result
     Ok(())
 }
 
-/// Pins a node to the release that it is assigned now. If it is held already, only the details change.
+/// Pins a node to a release that it has been assigned. If it is held already, only the details change.
 fn hold(
     draft: &mut Draft<'_>,
     subcluster: &str,
@@ -115,14 +117,22 @@ fn hold(
     let Some(newest) = draft.input.newest(subcluster) else {
         return Err(CommandError::NoRevision(subcluster.to_owned()));
     };
+    let input = draft.input;
     let state = draft.state(subcluster);
     let node = node.to_ascii_lowercase();
     if state.held.len() >= MAX_HELD && !state.is_held(&node) {
         return Err(CommandError::TooManyHeld(subcluster.to_owned()));
     }
     // Not what the node reports, or a forged report could choose the release.
-    let assigned = state.assignment(&node, newest.release()).release;
-    if state.held.insert(node, Hold { release: assigned, details }).is_none() {
+    let assigned = state.assignment(&node, newest.release());
+    // A held node ignores a stop, so it must not go on to a candidate that it has yet to install.
+    let is_before_update = assigned.kind == AssignmentKind::Wave
+        && input
+            .nodes
+            .get(&node)
+            .is_some_and(|report| report.agent.current == assigned.stable.id());
+    let release = if is_before_update { assigned.stable } else { assigned.release };
+    if state.held.insert(node, Hold { release, details }).is_none() {
         state.start_generation();
     }
     Ok(())

@@ -271,3 +271,11 @@ fn release_without_waves_stops_if_no_mail_server_reports_to_the_next_leader() {
     fleet.then(Step::Node(4, NodeStep::PowerOff(3600))).change(LAB, 0).then(Step::Election(2));
     fleet.wait(LATER).expect(LAB, Stopped, &[(1, 1)]);
 }
+
+#[test]
+fn node_that_is_held_before_its_update_does_not_load_the_aborted_change() {
+    let mut fleet = Fleet::new();
+    fleet.then(Step::Node(0, NodeStep::PowerOff(40))).change(EAST, 0);
+    fleet.then(Step::Node(0, NodeStep::Hold)).control(EAST, Abort);
+    fleet.wait(LATER).expect(EAST, Stopped, &[(1, 1); 2]);
+}

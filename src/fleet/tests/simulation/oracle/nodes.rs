@@ -23,6 +23,7 @@ pub struct Load {
 pub struct Truth {
     /// The files that the mail server had loaded, or without one, those on disk.
     loaded: ChangeSet,
+    pub(super) current: ReleaseId,
     has_hook_failed: bool,
     time: Millis,
     pub(super) is_unhealthy: bool,
@@ -501,6 +502,7 @@ impl Oracle {
         let record = &self.nodes[node.index];
         let loaded = if node.spec.has_mail_server { node.mail_server.loaded } else { node.current };
         let truth = Truth {
+            current: node.current,
             loaded: history.files(loaded),
             has_hook_failed,
             time: self.now,

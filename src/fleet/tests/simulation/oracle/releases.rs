@@ -186,9 +186,13 @@ impl Oracle {
                 }
             }
             PlannerCommand::Hold { subcluster, node, .. } => {
-                let assigned = view.assignment(history, index_of(subcluster), node).release.id();
+                let assigned = view.assignment(history, index_of(subcluster), node);
                 let index = self.node_named(node);
-                self.nodes[index].pin = Some(assigned);
+                let reported = self.nodes[index].known.map(|truth| truth.current);
+                let is_before_update =
+                    assigned.kind == AssignmentKind::Wave && reported == Some(assigned.stable.id());
+                let pin = if is_before_update { assigned.stable } else { assigned.release };
+                self.nodes[index].pin = Some(pin.id());
             }
             _ => {}
         }
