@@ -84,9 +84,30 @@ fn pause_after_restore(draft: &mut Draft<'_>) {
         let is_pending = restored.is_some_and(|(state, global)| state.has_pending_changes(global));
         let Some(track) = draft.track_mut(&name) else { continue };
         // The subclusters' pauses hold back `global`, whose own pause nobody would think of ending.
-        if is_pending && name != GLOBAL {
+        if name == GLOBAL {
+            continue;
+        }
+        if is_pending {
             track.paused_by = Some(PAUSED_BY_RESTORE.to_owned());
         }
+        rewind_waves(draft.state(&name));
+    }
+}
+
+/// Takes a rollout in waves back to before its first one, so that no node is assigned the candidate.
+fn rewind_waves(state: &mut RolloutState) {
+    if state.rollout_in_waves().is_none_or(|rollout| rollout.waves.is_empty()) {
+        return;
+    }
+    state.revert_nodes();
+    let generation = state.start_generation();
+    if let Some(rollout) = state.track.as_mut().and_then(|track| track.rollout.as_mut()) {
+        rollout.generation = generation;
+        rollout.stage = Stage::Updating;
+        rollout.census = Census::default();
+        rollout.waves.clear();
+        rollout.superseded.clear();
+        rollout.verdicts.clear();
     }
 }
 

@@ -286,7 +286,7 @@ fn restore_does_not_finish_a_rollout_that_was_aborted_after_the_backup() {
     let mut fleet = Fleet::new();
     fleet.change(EAST, 0).then(Step::Backup).control(EAST, Abort);
     fleet.then(Step::Restore { keeps_rollouts: true }).wait(LATER);
-    fleet.expect(EAST, Paused, &[(2, 1), (1, 1)]);
+    fleet.expect(EAST, Paused, &[(1, 1); 2]);
     fleet.control(EAST, Resume).wait(LATER).expect(EAST, Complete, &[(2, 1); 2]);
 }
 

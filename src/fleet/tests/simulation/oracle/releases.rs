@@ -144,7 +144,7 @@ impl Oracle {
         self.ledger.subclusters.iter_mut().for_each(|subcluster| subcluster.is_restored = true);
         let rollouts =
             self.ledger.subclusters.iter_mut().flat_map(|subcluster| &mut subcluster.rollout);
-        rollouts.for_each(|watch| watch.view = view.index);
+        rollouts.for_each(|watch| watch.restore(view.index));
         self.note_stable_releases();
         for index in 0..self.nodes.len() {
             self.excuse(index);

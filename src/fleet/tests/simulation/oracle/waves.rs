@@ -81,6 +81,16 @@ impl Watch {
         self.policy.gates = self.policy.gates.or(policy.gates);
     }
 
+    /// A restore starts the waves over, so earlier evidence no longer counts.
+    pub(super) fn restore(&mut self, view: u64) {
+        self.view = view;
+        if !self.is_released {
+            self.has_passed = false;
+            self.witnesses.clear();
+            self.capacity = 0;
+        }
+    }
+
     pub(super) fn is_finished(&self) -> bool {
         self.is_released || self.has_passed
     }
