@@ -18,8 +18,8 @@ use crate::message::{Message, ToMessage};
 pub const OLDEST_FORMAT: u32 = 13;
 /// The newest format that this version reads and writes. A new server starts with it.
 pub const NEWEST_FORMAT: u32 = 14;
-/// The format of a state or a member that names none. Format 14 adds the number, the entry that raises it, and the
-/// parents of admissions.
+/// The format of a state or a member that names none. Format 14 adds the number, the entry that raises it, the
+/// parents of admissions, and the incarnations of subclusters.
 pub const IMPLICIT_FORMAT: u32 = 13;
 
 /// Names that exist only once a server has run or a backup was restored. Both record the format first. Repositories,

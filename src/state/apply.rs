@@ -180,6 +180,7 @@ fn retain_for_undeletion(state: &mut State, name: &str, time: i64) {
 
 /// The pushers of the subcluster's revisions are retained, because it may be undeleted.
 fn delete_subcluster(state: &mut State, name: &str) {
+    state.end_incarnation(name);
     split_joint_changes(state, name);
     state.set_subcluster(name, &Refs::new(), Overrides::default());
     state.subclusters.remove(name);
@@ -228,6 +229,10 @@ fn change_subcluster(
             adopt_branches(state, name, time);
         }
         _ if !state.has_subcluster(name) => return Err(Rejection::NoSubcluster(name.clone())),
+        // Its objects may be in the deleted repository only.
+        Operation::Move(transaction) if transaction.incarnation != state.incarnation(name) => {
+            return Err(Rejection::StaleSubcluster(name.clone()));
+        }
         Operation::Move(transaction) => {
             check_commit(state, name, transaction, &overrides, member)?;
             if !has_new_values(state, name, transaction) {
@@ -422,6 +427,25 @@ mod tests {
         .0;
         assert_eq!((state.subclusters.len(), state.refs.len()), (1, 1));
         assert_eq!(state.overrides_of("west"), Overrides::default());
+    }
+
+    #[test]
+    fn move_for_a_deleted_subcluster_does_not_apply_to_its_successor() {
+        let tag = |format, incarnation| {
+            let transaction = RefTransaction { incarnation, ..update("refs/tags/keep", 0, 1) };
+            let mut state = two_subclusters();
+            for step in [
+                Command::RaiseFormat { format },
+                Command::DeleteSubcluster { subcluster: "west".into(), is_retained: true },
+                command([("west", Operation::Create(update(BOOT, 0, 2)))]),
+            ] {
+                state = apply_command(&state, 2, &step).0;
+            }
+            apply_command(&state, 3, &command([("west", Operation::Move(transaction))])).1
+        };
+        assert_eq!(tag(14, 0), Outcome::Rejected(Rejection::StaleSubcluster("west".into())));
+        assert_eq!(tag(14, 1), Outcome::Applied);
+        assert_eq!(tag(13, 0), Outcome::Applied);
     }
 
     #[test]

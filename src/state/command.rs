@@ -193,6 +193,8 @@ pub enum Rejection {
     NoSubcluster(String),
     /// The subcluster already exists.
     SubclusterExists(String),
+    /// The change was prepared for a subcluster that has been deleted, and whose name is in use again.
+    StaleSubcluster(String),
     /// An undeletion does not match the last deletion of this name.
     StaleDeletion(String),
     /// The command has two changes for one subcluster.
@@ -292,6 +294,10 @@ impl ToMessage for Rejection {
             }
             Self::SubclusterExists(name) => {
                 Message::new(format!("subcluster \"{name}\" already exists"))
+            }
+            Self::StaleSubcluster(name) => {
+                Message::new(format!("subcluster {name} was deleted and created again"))
+                    .note("nothing was changed")
             }
             Self::StaleDeletion(name) => {
                 Message::new(format!("deleted subcluster {name} was changed concurrently"))

@@ -23,6 +23,9 @@ const RULES: &str = "rules";
 const CHANGES: &str = "changes";
 const PROPOSALS: &str = "proposals";
 const EXPIRED_HOUR: &str = "expired_hour";
+const DELETIONS: &str = "deletions";
+/// The first format with [`State::incarnation`].
+const INCARNATION_FORMAT: u32 = 14;
 const HOUR: i64 = 60 * 60;
 
 /// The references of one subcluster, by their full names.
@@ -207,6 +210,17 @@ impl State {
 
     pub(crate) fn next_proposal_version(&mut self) -> u64 {
         self.increment(PROPOSALS)
+    }
+
+    /// Tells apart the subclusters that have had this name: the number of times that it has been deleted.
+    pub fn incarnation(&self, subcluster: &str) -> u64 {
+        self.generations.get(&format!("{DELETIONS}/{subcluster}")).copied().unwrap_or(0)
+    }
+
+    pub(crate) fn end_incarnation(&mut self, subcluster: &str) {
+        if self.has_subcluster(subcluster) && self.format() >= INCARNATION_FORMAT {
+            self.increment(&format!("{DELETIONS}/{subcluster}"));
+        }
     }
 
     fn increment(&mut self, counter: &str) -> u64 {

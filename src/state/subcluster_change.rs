@@ -63,6 +63,13 @@ pub struct RefTransaction {
     /// The recipients that new secrets are encrypted to. A move is rejected if one has been destroyed meanwhile.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub secret_keys: BTreeSet<String>,
+    /// The [`State::incarnation`](crate::State::incarnation) that a move was prepared for. It applies to no other.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub incarnation: u64,
+}
+
+fn is_zero(number: &u64) -> bool {
+    *number == 0
 }
 
 /// Who pushed revisions authored by someone else.

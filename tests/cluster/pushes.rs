@@ -1,5 +1,6 @@
 //! Changes through one member reach all members.
 
+use crate::fixture::post::{post, push_body};
 use crate::fixture::{fails, succeeds};
 use crate::machines::Machines;
 
@@ -43,4 +44,28 @@ fn new_subcluster_is_created_on_every_member() {
     assert_eq!(machines.read(1, "east/boot/some.conf"), "west\n");
     machines.assert_same("west");
     machines.assert_same("east");
+}
+
+#[test]
+fn push_that_omits_objects_of_one_member_reaches_all() {
+    let mut machines = Machines::standalone(2);
+    let clone = machines.git(0).clone_of("default");
+    clone.write("draft.txt", "draft\n");
+    clone.commit("draft");
+    succeeds(clone.git(&["push", "origin", "HEAD:refs/heads/draft"]));
+    succeeds(clone.git(&["push", "origin", ":refs/heads/draft"]));
+    machines.list(&[0, 1]);
+    machines.join(1);
+    machines.wait_for_members(0..2);
+
+    clone.write("work.txt", "work\n");
+    let tip = clone.commit("work");
+    let bundle = clone.git(&["bundle", "create", "-", "HEAD^..HEAD"]).stdout;
+    let pack = bundle.windows(6).position(|bytes| bytes == b"\n\nPACK").unwrap() + 2;
+    let body = push_body("0".repeat(40), tip, "refs/heads/work", &bundle[pack..]);
+    let curl = machines.curl(0, "/config/default/git-receive-pack");
+    let report = post(curl, "application/x-git-receive-pack-request", body).text();
+    assert!(report.contains("ok refs/heads/work"), "{report}");
+    machines.assert_same("default");
+    assert!(!machines.all[1].log().contains("was damaged"));
 }

@@ -10,6 +10,7 @@ mod imported_history;
 mod merge;
 mod overlay;
 mod pick;
+mod replicable;
 mod saved_files;
 mod selection;
 #[cfg(test)]
@@ -25,6 +26,7 @@ pub use self::imported_history::{ImportedHistory, import};
 pub use self::merge::merge;
 pub use self::overlay::{OverlaidFiles, OverlaidSecrets};
 pub use self::pick::{MergedFile, MergedRevision, PickedSecrets, cherry_pick};
+pub use self::replicable::make_replicable;
 pub use self::saved_files::{PreparedSave, SavedFile, saved_files};
 pub use self::selection::{ChangeHistory, ChangeSelection};
 pub use self::undo::{is_exact_undo, is_undone, undo_conflicts};

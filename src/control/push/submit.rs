@@ -158,12 +158,25 @@ impl<'a> NewChange<'a> {
     pub(super) fn submit(&self, validations: &[PushValidation]) -> Result<AcceptedChange, Error> {
         // Kept to tell the waiting changes that this one blocks from those that were blocked already.
         let before = self.app.log.state();
-        let LogEntry { operations, submission } = self.entry(validations)?;
+        let LogEntry { mut operations, submission } = self.entry(validations)?;
+
+        let mut completed = Vec::new();
+        for (part, operation) in self.parts.iter().zip(&mut operations) {
+            completed.push(changes::prepare::make_replicable(
+                &before,
+                part.subcluster,
+                &mut operation.change,
+                part.quarantine,
+                &self.app.spool_dir,
+            )?);
+        }
+        let parts = self.parts.iter().zip(&completed);
+        let quarantines: Vec<_> =
+            parts.map(|(part, completed)| completed.as_ref().or(part.quarantine)).collect();
 
         // After the checks, so that a change that fails them costs nothing, and before the log, so that
         // concurrent pushes cannot all spend the same budget.
-        let charge = self.charge_running()?;
-        let quarantines = self.parts.iter().map(|part| part.quarantine);
+        let charge = self.charge_running(&quarantines)?;
         let packed: Vec<_> = operations.iter().zip(quarantines).collect();
         let result = self.app.log.propose_all(submission, &packed).map_err(Error::from);
         // The log keeps the pack of a rejected change, so only an outage, which no sender can cause, is free.
@@ -225,10 +238,10 @@ impl<'a> NewChange<'a> {
                 pack: part.quarantine.and_then(Quarantine::pack).map(str::to_owned),
                 origin: other_authors.map(|revisions| self.origin_of(revisions.commits.clone())),
                 forced: validation.forced.clone().filter(|_| moves_boot),
-                overrides: None,
                 secret_keys: self
                     .check_secrets(part, validation)
                     .inspect_err(count_invalid_secret)?,
+                ..RefTransaction::default()
             };
             operations.push(SubclusterChange {
                 subcluster: part.name().to_owned(),
@@ -295,7 +308,10 @@ impl<'a> NewChange<'a> {
 
     /// Applies the limits of `running` to a push or to saved files. Administrators are exempt, so that they can always
     /// clean up.
-    fn charge_running(&self) -> Result<Option<RunningCharge>, Error> {
+    fn charge_running(
+        &self,
+        quarantines: &[Option<&Quarantine>],
+    ) -> Result<Option<RunningCharge>, Error> {
         let [part] = &self.parts[..] else { return Ok(None) };
         let Some(command) = part.commands.iter().find(|command| command.name == RUNNING) else {
             return Ok(None);
@@ -305,7 +321,7 @@ impl<'a> NewChange<'a> {
         }
 
         // Measuring reads the repository, so it must not hold the lock that all nodes share.
-        let change = changes::measure_running(part.subcluster, part.quarantine, command)?;
+        let change = changes::measure_running(part.subcluster, quarantines[0], command)?;
         let sender = self.caller.node().map(|node| node.name.as_str());
         let keyed: HashSet<String> =
             self.app.log.state().node_keys.valid().map(|(_, key)| key.node.clone()).collect();
@@ -364,11 +380,17 @@ pub(crate) fn submit_step(
     let sender = &submission.authority;
     let author = Author { who: sender.who.clone(), from: sender.from.clone(), when: app.now() };
     let mut operations = Vec::new();
+    let state = app.log.state();
     for part in &record.change.parts {
-        let updates = record.branch_updates(&app.log.state(), &part.subcluster, &step);
+        let updates = record.branch_updates(&state, &part.subcluster, &step);
+        let incarnation = state.incarnation(&part.subcluster);
         operations.push(SubclusterChange {
             subcluster: part.subcluster.clone(),
-            change: Operation::Move(RefTransaction { updates, ..RefTransaction::default() }),
+            change: Operation::Move(RefTransaction {
+                updates,
+                incarnation,
+                ..RefTransaction::default()
+            }),
             author: author.clone(),
         });
     }

@@ -462,11 +462,24 @@ pub(crate) fn import(
     history: ImportedHistory,
 ) -> Result<(), Error> {
     // Read the generation before the rules, so that the entry is rejected if they change in between.
-    submission.authority.rules = Some(local.machine.state.current().rules_generation());
+    let state = local.machine.state.current();
+    submission.authority.rules = Some(state.rules_generation());
     if let Some(rejection) = history.rejection(&local.machine.store)? {
         return Err(Error::RejectedImport(rejection.to_message()));
     }
-    let (change, quarantine) = prepare::import(&local.machine.store, history)?;
+    let (mut change, mut quarantine) = prepare::import(&local.machine.store, history)?;
+    if matches!(change.change, Operation::Move(_)) {
+        let subcluster = local.machine.store.get(&change.subcluster)?;
+        let spool_dir = local.layout.spool();
+        let completed = prepare::make_replicable(
+            &state,
+            &subcluster,
+            &mut change.change,
+            Some(&quarantine),
+            &spool_dir,
+        )?;
+        quarantine = completed.unwrap_or(quarantine);
+    }
     let what = format!("imported {} from Subversion", change.subcluster);
     submission.intent.push(AuditEvent::in_subcluster(AuditAction::Push, &change.subcluster, what));
     propose(local, submission, &[(&change, Some(&quarantine))])?;

@@ -183,6 +183,16 @@ impl Selection<'_> {
         Ok(commits.send)
     }
 
+    /// Like [`Self::visit`] without `include_tag`, for a caller that knows the only commit to select.
+    pub(crate) fn visit_commit(
+        &self,
+        repository: &Repository,
+        commit: Oid,
+        add: &mut Add<'_>,
+    ) -> Result<(), Error> {
+        self.visit_objects(repository, &Commits { send: vec![commit], available: None }, add)
+    }
+
     fn visit_objects(
         &self,
         repository: &Repository,
@@ -234,7 +244,7 @@ pub(super) fn annotated_tags(repository: &Repository, snapshot: &Snapshot) -> Ve
 }
 
 /// Adds an object to a pack, with its file name if it has one.
-pub(super) type Add<'a> = dyn FnMut(Oid, Option<&str>) -> Result<(), Error> + 'a;
+pub(crate) type Add<'a> = dyn FnMut(Oid, Option<&str>) -> Result<(), Error> + 'a;
 
 struct ObjectVisitor<'a, 'f> {
     add: &'a mut Add<'f>,

@@ -34,6 +34,7 @@ use self::pack_cache::{PackCache, key};
 pub(super) use self::plan::SegmentQuery;
 use self::plan::{CommitRange, SegmentPlan};
 pub use self::pushed::PushedPack;
+pub(crate) use self::pushed::commits_contain;
 pub(super) use self::segment_file::{TEMP_PREFIX, ensure_dir};
 use self::segment_store::SegmentStore;
 use super::{Error, Spool};

@@ -64,7 +64,7 @@ impl PushedPack {
 }
 
 /// Whether the trees of `commits` contain all of `objects`.
-fn commits_contain(
+pub(crate) fn commits_contain(
     repository: &Repository,
     commits: &[Oid],
     objects: HashSet<Oid>,
