@@ -280,7 +280,12 @@ impl StateMachine {
         if !self.is_only_member() {
             self.discard_damaged_pack(change).await;
         }
-        self.repair(&change.subcluster).await
+        self.repair(&change.subcluster).await?;
+        // The repair covers only the references before this entry, and no pack supplies the new values.
+        if change.pack().is_none() {
+            self.fetch_from_history(change).await;
+        }
+        Ok(())
     }
 
     async fn wait_before_retry(&self, repairs: &mut RepairSchedule) {

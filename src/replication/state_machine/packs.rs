@@ -45,7 +45,7 @@ impl StateMachine {
 
     /// Fetches a change's objects from a member's repository, because members delete a pack when they purge its entry.
     /// Returns whether any member had them.
-    async fn fetch_from_history(&self, change: &SubclusterChange) -> bool {
+    pub(super) async fn fetch_from_history(&self, change: &SubclusterChange) -> bool {
         let name = change.subcluster.clone();
         // The fetch would create an empty repository, which clients would see.
         if !matches!(self.store.get_if_open(&name), Some(Ok(_))) {
