@@ -204,6 +204,12 @@ impl StateMachine {
         let hold = SnapshotHold::new(&self.store, names);
         for SubclusterState { name, refs, overrides } in &subclusters {
             let overrides = stored_overrides(overrides);
+            // This server has missed a deletion. Clients can fetch any object by its ID, so those of the deleted
+            // subcluster must not stay in its successor's repository.
+            if state.incarnation(name) != self.state.current().incarnation(name) {
+                repair::replace(&self.store, name, refs, &overrides, &self.layout.spool())
+                    .map_err(io::Error::other)?;
+            }
             if repair::restore(&self.store, name, refs, &overrides).is_err() {
                 // The repository may be damaged.
                 repair::isolate_corrupt_files(&self.store, name).map_err(io::Error::other)?;

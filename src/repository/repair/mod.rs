@@ -17,5 +17,5 @@ pub use offline::{
     isolate_corrupt_files, take_offline,
 };
 pub use repository_files::{FileKind, RepositoryFiles, RepositoryState, file_kind, pack_ids};
-pub use restore::{Ref, has_objects_for, haves_and_missing, import_pack, restore};
+pub use restore::{Ref, has_objects_for, haves_and_missing, import_pack, replace, restore};
 pub use suspected_corruption::SuspectedCorruption;

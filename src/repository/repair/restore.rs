@@ -1,7 +1,8 @@
 //! Syncs a repository to the state of another member.
 
 use std::collections::BTreeSet;
-use std::io::BufRead;
+use std::io::{BufRead, BufReader};
+use std::path::Path;
 use std::sync::Arc;
 
 use ecconfigd_git::protocol::Id;
@@ -9,7 +10,8 @@ use ecconfigd_git::protocol::Id;
 use crate::refs::snapshot::ref_on_disk;
 use crate::updates::write_refs;
 use crate::{
-    Error, Quarantine, ReceiveOptions, RefUpdate, Store, StoredOverrides, Subcluster, server_author,
+    Error, Quarantine, ReceiveOptions, RefUpdate, Store, StoredOverrides, Subcluster,
+    SubclusterName, add_objects, new_objects, server_author,
 };
 
 /// A full ref name and its value.
@@ -70,6 +72,43 @@ pub fn restore(
     }
     subcluster.writer().change_overrides(|_| overrides.clone())?;
     subcluster.reread()
+}
+
+/// Removes a repository like [`Store::remove`], and creates another with only these refs and the objects they reach.
+///
+/// # Errors
+/// If the objects cannot be copied. The old repository is still removed, so that damage in it cannot fail a retry.
+pub fn replace(
+    store: &Store,
+    name: &str,
+    refs: &[Ref],
+    overrides: &StoredOverrides,
+    spool_dir: &Path,
+) -> Result<(), Error> {
+    let objects = copy_objects(store, name, refs, spool_dir);
+    store.remove(name)?;
+    let updates = differences(&[], refs);
+    match store.create(name, &updates, overrides, &server_author(), Some(&objects?)) {
+        // A mount point cannot be removed, which has been logged.
+        Ok(_) | Err(Error::Exists(_)) => Ok(()),
+        Err(error) => Err(error),
+    }
+}
+
+/// Copies the objects that `refs` reach, even if the repository is offline.
+fn copy_objects(
+    store: &Store,
+    name: &str,
+    refs: &[Ref],
+    spool_dir: &Path,
+) -> Result<Quarantine, Error> {
+    // Keeps a repack from removing packs meanwhile.
+    let _lease = store.last_opened(name).map(|subcluster| subcluster.handles.lease());
+    let odb = git2::Odb::new()?;
+    add_objects(&odb, &store.path(&SubclusterName::parse(name)?).join("objects"))?;
+    let tips: Vec<git2::Oid> = refs.iter().map(|(_, id)| (*id).into()).collect();
+    let pack = new_objects::build_pack(&git2::Repository::from_odb(odb)?, &tips, &[], spool_dir)?;
+    Quarantine::receive_standalone(store.dir(), BufReader::new(pack.reader()))
 }
 
 fn get_or_create(store: &Store, name: &str) -> Result<Arc<Subcluster>, Error> {
