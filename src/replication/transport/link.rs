@@ -14,6 +14,7 @@ use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use rustls::pki_types::ServerName;
 use rustls::{AlertDescription, ClientConfig};
+use tokio::io::AsyncBufReadExt;
 use tokio::net::TcpStream;
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
@@ -214,6 +215,7 @@ impl SharedLink {
                     self.addresses.record_success(&self.member.key, &address);
                     return Ok(stream);
                 }
+                Ok((Err(error), _)) if is_rejected_by_tls(&error) => return Err(error),
                 Ok((Err(error), _)) => failed = error,
                 Err(error) => failed = io::Error::other(error),
             }
@@ -278,5 +280,9 @@ async fn dial(address: &str, tls: Arc<ClientConfig>) -> io::Result<TlsStream<Tcp
     stream.set_nodelay(true)?;
     // The server is verified by its key, not by a name.
     let name = ServerName::try_from("member").expect("a valid DNS name");
-    TlsConnector::from(tls).connect(name, stream).await
+    let mut stream = TlsConnector::from(tls).connect(name, stream).await?;
+    // In TLS 1.3, the server rejects a key only after the client's handshake is complete, and HTTP/2 would hide that
+    // alert. A server that accepts the key sends its settings at once.
+    stream.fill_buf().await?;
+    Ok(stream)
 }
