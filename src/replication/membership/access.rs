@@ -84,12 +84,18 @@ impl KeyRights {
 
     /// Whether this key belongs to a member, according to the log or to a list from other members, and is not revoked.
     fn is_member(&self, key: &str) -> bool {
+        // A server that is joining replays old admissions, in which the leader may have an earlier key.
+        if !self.state.is_member()
+            && self.with_newest(|newest| self.state.learned_member(key, newest).is_some())
+        {
+            return true;
+        }
         let name = self.with_newest(|newest| {
             let mut members = newest.nodes().map(|(_, member)| member);
             let written = members.find(|member| member.key == key).cloned();
             written.or_else(|| self.state.learned_member(key, newest)).map(|member| member.name)
         });
-        // A revoked or replaced key stays in the membership until the leader has removed it.
+        // A lagging member, or a leader that runs the previous version, may still list a revoked key.
         name.is_some_and(|name| !self.state.current().admissions.has_other_key(&name, key))
     }
 
