@@ -115,14 +115,19 @@ impl Machines {
 
     /// Runs `eccfg join` on this machine.
     pub fn try_join(&self, number: usize) -> Output {
-        let first = self.all[0].running();
-        let apache = first.certificate().parent().unwrap().to_owned();
+        self.try_join_through(number, 0)
+    }
+
+    /// Like [`Self::try_join`], with the member to contact.
+    pub fn try_join_through(&self, number: usize, through: usize) -> Output {
+        let member = self.all[through].running();
+        let apache = member.certificate().parent().unwrap().to_owned();
         let fingerprint = tls::fingerprint(&apache).unwrap().to_string();
         let root = self.all[number].running().root.clone();
         let joined = Command::new(ECCFG)
             .args(["--root", root.to_str().unwrap(), "--username", "admin"])
             .args(["--password", &self.password, "join", "--fingerprint", &fingerprint])
-            .arg(first.address.to_string())
+            .arg(member.address.to_string())
             .stdin(Stdio::null())
             .output();
         joined.unwrap()

@@ -1,6 +1,9 @@
 //! Members that were removed from the cluster.
 
 use std::path::PathBuf;
+use std::process::Command;
+
+use nix::unistd::{User, geteuid};
 
 use crate::fixture::{eventually, fails, scratch_dir, succeeds, text};
 use crate::machines::Machines;
@@ -258,4 +261,50 @@ fn second_machine_with_a_running_members_name_is_not_admitted() {
     machines.kill(1);
     let output = succeeds(machines.try_join(3));
     assert!(output.contains("was admitted to the cluster"), "{output}");
+}
+
+#[test]
+fn member_is_not_removed_while_the_others_need_its_vote() {
+    let mut machines = Machines::cluster(3);
+    machines.stop(2);
+    let output = fails(machines.ecconfigd(0, &["members", "remove", "m1"]));
+    assert!(output.contains("the cluster cannot work without m1"), "{output}");
+
+    for name in ["m2", "m1"] {
+        succeeds(machines.ecconfigd(0, &["members", "remove", name]));
+    }
+    succeeds(machines.push(0, "default", "later.conf", "x\n"));
+    let removed = machines.all[1].running();
+    removed.wait_for_log("this server was removed from the cluster");
+    assert!(!removed.bare("default", &["ls-tree", "boot"]).contains("later.conf"));
+}
+
+#[test]
+fn leader_of_two_members_can_be_removed() {
+    let machines = Machines::cluster(2);
+    let follower = machines.follower();
+    let leader = &machines.all[1 - follower];
+    succeeds(machines.ecconfigd(follower, &["members", "remove", &leader.name]));
+    succeeds(machines.push(follower, "default", "some.conf", "x\n"));
+    leader.running().wait_for_log("this server was removed from the cluster");
+}
+
+/// The second member rejoins from a snapshot that has the old key of the first.
+#[test]
+fn both_of_two_members_can_replace_their_keys() {
+    let mut machines = Machines::cluster(2);
+    let user = User::from_uid(geteuid()).unwrap().unwrap().name;
+    for (number, other) in [(0, 1), (1, 0)] {
+        let renewed = Command::new(env!("CARGO_BIN_EXE_create_ssl_cert"))
+            .args(["--new-key", "ecconfigd", "localhost"])
+            .arg(machines.all[number].running().state("apache"))
+            .arg(&user)
+            .output();
+        succeeds(renewed.unwrap());
+        succeeds(machines.try_join_through(number, other));
+        machines.stop(number);
+        machines.start(number);
+        machines.catch_up(number);
+        machines.wait_for_members(0..2);
+    }
 }

@@ -56,3 +56,13 @@ fn witness_serves_no_clients_and_reports_its_role() {
     assert_eq!(column(&listed, "ROLE")[2], "witness", "{listed}");
     assert!(machines.all[2].log().contains(", witness"));
 }
+
+#[test]
+fn list_with_only_the_witness_can_be_corrected() {
+    let machines = cluster_with_witness();
+    let leader = machines.all[machines.leader()].running();
+    machines.list(&[2]);
+    leader.wait_for_log("no reachable voter would serve clients");
+    machines.list(&[0, 1, 2]);
+    machines.wait_for_members(0..3);
+}

@@ -74,6 +74,13 @@ pub async fn to_named(local: &Member, name: &str) {
     }
 }
 
+/// On the leader: hands over to the best other voter, and returns the new leader.
+pub async fn to_any_voter(local: &Member) -> Option<MemberInfo> {
+    // A voter that has just restarted may not be fit yet, but it is better than none.
+    let any_voter = |_: &Electorate, _| true;
+    transfer(local, any_voter).await
+}
+
 /// Hands over if this member leads, and keeps it from leading again.
 pub async fn before_stop(local: &Member) {
     local.leadership.is_stopping.store(true, Ordering::Relaxed);
@@ -81,9 +88,7 @@ pub async fn before_stop(local: &Member) {
     if !local.is_leader() || electorate(local).voters.len() < 2 {
         return;
     }
-    // A voter that has just restarted may not be fit yet, but it is better than none.
-    let any_voter = |_: &Electorate, _| true;
-    match transfer(local, any_voter).await {
+    match to_any_voter(local).await {
         Some(leader) => tracing::info!("transferred leadership to {}", leader.name),
         None => tracing::warn!(
             "cannot transfer leadership; the other members will elect a leader if a majority of \

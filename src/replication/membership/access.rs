@@ -6,7 +6,7 @@
 //! rejected immediately.
 //!
 //! A key that was revoked or replaced is rejected as soon as that entry is applied here. The leader removes the
-//! server from the membership shortly afterwards, if it has a quorum.
+//! server from the membership before that (`eviction`).
 //!
 //! If the membership changed while this server was down, the leader may not appear in the local log at all. This
 //! server then queries the members that it knows, and trusts their member lists until its own log advances

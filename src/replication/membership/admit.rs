@@ -8,6 +8,7 @@ use ecconfigd_momentum::{Address, AddressError, is_same_node};
 use ecconfigd_state::Command;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::eviction;
 use super::introduction::Introduction;
 use crate::member::Member;
 use crate::proposal::submit::submit;
@@ -24,7 +25,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Admits a server, and returns the information that it needs to join.
 ///
 /// # Errors
-/// [`Error::RejectedMembership`] if another machine has the same name,
+/// [`Error::RejectedMembership`] if another machine has the same name or the cluster needs the replaced member,
 /// [`Error::Unreplicated`] without a quorum.
 pub async fn add(
     local: &Member,
@@ -33,7 +34,9 @@ pub async fn add(
     key: String,
 ) -> Result<Introduction, Error> {
     reject_duplicate_name(local, &name, &key).await?;
-    submit(local, submission, Command::AdmitMember { name: name.clone(), key }).await?;
+    let command = Command::AdmitMember { name: name.clone(), key };
+    eviction::precheck(local, &command).await?;
+    submit(local, submission, command).await?;
     Ok(introduction(local, name))
 }
 
@@ -124,8 +127,8 @@ pub fn waiting(local: &Member) -> Vec<Admitted> {
 ///
 /// # Errors
 /// [`Error::NoMember`] if it has not been admitted,
-/// [`Error::RejectedMembership`] if it is this server, and
-/// [`Error::Unreplicated`] if it may still be a member.
+/// [`Error::RejectedMembership`] if it is this server or the cluster needs it, and
+/// [`Error::OutcomeUnknown`] if it may still be a member.
 pub async fn revoke(local: &Member, submission: Submission, name: &str) -> Result<(), Error> {
     let state = local.machine.state.current();
     let found = state.admissions.admitted().find(|(other, _)| is_same_node(other, name));
@@ -143,7 +146,10 @@ pub async fn revoke(local: &Member, submission: Submission, name: &str) -> Resul
     }
     let mut changed = local.machine.state.members_changed();
     let name = name.clone();
-    submit(local, submission, Command::RemoveMember { name: name.clone() }).await?;
+    let command = Command::RemoveMember { name: name.clone() };
+    eviction::precheck(local, &command).await?;
+    submit(local, submission, command).await?;
+    // A leader that runs the previous version changes the membership only afterward.
     let removed = async {
         while local.membership.access.is_in_membership(&admission.key) {
             // The sender lives as long as the state.
@@ -151,7 +157,7 @@ pub async fn revoke(local: &Member, submission: Submission, name: &str) -> Resul
         }
     };
     timeout(REMOVAL_TIMEOUT, removed).await.map_err(|_| {
-        Error::Unreplicated(
+        Error::OutcomeUnknown(
             Message::new(format!("timed out waiting for {name} to leave the cluster"))
                 .note(
                     "its admission is revoked, and it will be removed once a majority of the \

@@ -14,6 +14,7 @@ pub(crate) mod bootstrap;
 pub(crate) mod clocks;
 mod cluster_members;
 mod confirm_address;
+pub(crate) mod eviction;
 pub(crate) mod format;
 mod introduction;
 mod listed;

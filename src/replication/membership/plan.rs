@@ -17,6 +17,8 @@ const MAX_LAG: u64 = 64;
 pub struct MembershipView {
     pub members: BTreeMap<u64, MemberInfo>,
     pub voters: BTreeSet<u64>,
+    /// Whether a change of voters is half done, so that commits need a majority of both the old and the new ones.
+    pub is_joint: bool,
     /// The members that have nearly caught up.
     pub caught_up: BTreeSet<u64>,
     /// The members that must not vote.
@@ -37,6 +39,7 @@ impl MembershipView {
         Self {
             members: membership.nodes().map(|(id, node)| (*id, node.clone())).collect(),
             voters: membership.voter_ids().collect(),
+            is_joint: membership.get_joint_config().len() > 1,
             caught_up: caught_up.map(|(id, _)| *id).chain([own_id]).collect(),
             non_voting: BTreeSet::new(),
             silent: BTreeSet::new(),
@@ -79,7 +82,7 @@ pub fn next_step(
     }
 
     let voters = desired_voters(wanted, view);
-    if !voters.is_empty() && voters != view.voters {
+    if !voters.is_empty() && (voters != view.voters || view.is_joint) {
         return Some(MembershipStep::SetVoters(voters));
     }
 
@@ -201,6 +204,13 @@ mod tests {
             Some(MembershipStep::Remove([4].into()))
         );
         assert_eq!(next_step(&members([]), &view(&[1], &[1])), None, "an empty list is ignored");
+    }
+
+    #[test]
+    fn interrupted_change_of_voters_is_resolved() {
+        let all = [1, 2, 3];
+        let view = MembershipView { is_joint: true, ..view(&all, &all) };
+        assert_eq!(next_step(&members(all), &view), Some(MembershipStep::SetVoters(all.into())));
     }
 
     #[test]

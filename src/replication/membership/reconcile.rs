@@ -8,6 +8,7 @@ use ecconfigd_base::tunable::Tunable;
 use ecconfigd_momentum::peers::Peer;
 use openraft::ChangeMembers;
 use openraft::rt::WatchReceiver;
+use tokio::sync::MutexGuard;
 use tokio::task::{self, JoinSet};
 use tokio::time::sleep;
 
@@ -15,11 +16,12 @@ use super::confirm_address::AddressChecks;
 use super::listed::{listed_addresses, listed_peers, wanted_members};
 use super::plan::{MembershipStep, MembershipView, next_step};
 use super::read_replica::ReadReplicaTracker;
+use crate::health::voters::request_status;
 use crate::member::Member;
-use crate::transport::{LinkPurpose, STATUS};
+use crate::proposal::submit::wait_applied_within;
 
 static INTERVAL: Tunable = Tunable::new("MEMBERSHIP_INTERVAL", Duration::from_secs(1));
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Rereads the listed servers periodically. Every member notes their addresses, and the leader also changes the
 /// membership. A failure is logged only when its reason changes.
@@ -75,47 +77,66 @@ async fn reconcile_once(
     checks: &mut AddressChecks,
     replicas: &mut ReadReplicaTracker,
 ) -> Result<(), String> {
+    let _guard = lock_membership(local).await?;
     let mut view = MembershipView::of(&local.raft.metrics().borrow_watched(), local.id);
     replicas.add_to(&mut view, local).await;
     let wanted = wanted_members(&local.machine.state.current().admissions, listed);
     let wanted = checks.confirm(&local.machine.peers, wanted, &view.members).await;
     match next_step(&wanted, &view) {
-        Some(step) => take_step(local, step).await,
+        Some(step) => take_step(local, step).await.map_err(|reason| {
+            format!("{reason}; start any members that are down, or correct global/msgc_server.conf (or mbus.conf)")
+        }),
         None => Ok(()),
     }
 }
 
-/// Fails unless a majority of these voters responds. Otherwise the membership change would never complete, and a
-/// corrected list could not be committed either.
-async fn require_quorum(local: &Member, voters: &BTreeSet<u64>) -> Result<(), String> {
-    let mut requests = JoinSet::new();
-    let members = local.members();
-    for voter in voters.iter().filter_map(|id| members.get(id)) {
-        let member = voter.info.clone();
-        let peers = local.machine.peers.clone();
-        let is_own = member.key == local.key;
-        requests.spawn(async move {
-            let link = peers.link(&member, LinkPurpose::Control);
-            is_own || link.call(STATUS, Vec::new(), REQUEST_TIMEOUT).await.is_ok()
-        });
+/// Keeps other changes of the membership and the admissions out, and waits for those that are already in the log, such
+/// as a revocation by the previous leader.
+pub(super) async fn lock_membership(local: &Member) -> Result<MutexGuard<'_, ()>, String> {
+    let guard = local.leadership.membership_gate.lock().await;
+    let last = local.raft.metrics().borrow_watched().last_log_index.unwrap_or_default();
+    if !wait_applied_within(local, last, APPLY_TIMEOUT).await {
+        return Err("earlier changes have not been applied yet".into());
     }
-    let responses =
-        requests.join_all().await.into_iter().filter(|is_reachable| *is_reachable).count();
-    if 2 * responses > voters.len() {
-        Ok(())
-    } else {
+    Ok(guard)
+}
+
+/// Fails unless a majority of these voters responds, including one that serves clients. Otherwise nobody could commit
+/// a correction.
+pub(super) async fn require_working_voters(
+    local: &Member,
+    voters: &BTreeSet<u64>,
+) -> Result<(), String> {
+    let mut requests = JoinSet::new();
+    for (id, member) in local.members() {
+        if voters.contains(&id) && id != local.id {
+            requests.spawn(request_status(local, &member.info));
+        }
+    }
+    let mut statuses = Vec::from_iter(requests.join_all().await.into_iter().flatten());
+    if voters.contains(&local.id) {
+        statuses.push(local.own_status());
+    }
+
+    if voters.is_empty() {
+        Err("no voter would remain".into())
+    } else if 2 * statuses.len() <= voters.len() {
         Err(format!(
-            "only {responses} of the {} voting members listed in global/msgc_server.conf (or mbus.conf) are \
-             reachable, which is not a majority; start the others, or commit a corrected list",
+            "only {} of the {} voting members would be reachable, which is not a majority",
+            statuses.len(),
             voters.len(),
         ))
+    } else if statuses.iter().all(|status| status.public.witness) {
+        Err("no reachable voter would serve clients".into())
+    } else {
+        Ok(())
     }
 }
 
 /// Commits one membership change, and logs it.
-async fn take_step(local: &Member, step: MembershipStep) -> Result<(), String> {
+pub(super) async fn take_step(local: &Member, step: MembershipStep) -> Result<(), String> {
     if let MembershipStep::SetVoters(ids) = &step {
-        require_quorum(local, ids).await?;
+        require_working_voters(local, ids).await?;
     }
     let names = |ids: &BTreeSet<u64>| {
         let members = local.members();

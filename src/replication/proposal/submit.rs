@@ -27,7 +27,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::entry::{CommandResult, Proposal, Submission};
 use crate::member::{Member, MembershipEntry};
-use crate::membership::{clocks, format};
+use crate::membership::{clocks, eviction, format};
 use crate::raft::MemberInfo;
 use crate::sync::standalone::{adopt_blocking, adopt_if_changed_manually};
 use crate::transport::{FORWARD, LinkPurpose, PROPOSE, PeerError, Propose, Proposed};
@@ -304,6 +304,13 @@ pub(crate) async fn append(local: &Member, mut proposal: Proposal) -> Result<Pro
     let unreplicated = |error: &dyn Display| Error::Unreplicated(error.to_string().into());
 
     local.machine.committed.wait_for_backlog(local.applied_index()).await;
+    let _membership_guard = tokio::select! {
+        biased;
+        prepared = eviction::prepare(local, &proposal.request.command) => {
+            prepared.map_err(|reason| unreplicated(&reason))?
+        }
+        () = deposed(local) => return Ok(Proposed::NotLeader(None)),
+    };
     // A leader that cannot read the clocks of a majority could not commit the entry either.
     let Some(time) = clocks::time_for_entry(local).await else {
         return Ok(Proposed::NotLeader(None));
