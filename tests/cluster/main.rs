@@ -36,6 +36,7 @@ mod read_replica;
 mod recovery;
 mod removed_members;
 mod removed_nodes;
+mod restored_settings;
 mod restoring;
 mod rolling_restart;
 mod rollouts;

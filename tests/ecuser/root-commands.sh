@@ -64,6 +64,7 @@ git -C global add ecconfigd.conf
 git -C global -c user.name=admin -c user.email=admin@example.com commit --quiet --message 'Add a webhook'
 git -C global push --quiet
 root 69 'cannot deliver the test notification' notify test pager
+root 0 'apply again' restore-settings 1
 root 0 '' backup full.tar
 root 0 global verify full.tar
 

@@ -7,6 +7,7 @@ use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_repository::{Author, BOOT, Quarantine, Subcluster, browse, new_objects, signature};
 use git2::{ObjectType, Oid, Repository};
 
+use super::earlier_settings::tree_with_settings_of;
 use super::overlay::{OverlaidFiles, overlaid_tree};
 use super::undo::undone_tree;
 use super::{Error, MergedFile, file_operations};
@@ -22,6 +23,8 @@ pub enum NewFiles<'a> {
     Overlaid(&'a OverlaidFiles<'a>),
     /// Undoes these revisions.
     Undone(&'a SelectedPart),
+    /// Takes the settings file from this commit of `global`.
+    SettingsOf(Id),
 }
 
 /// Prepares a commit on top of revision `parent`, or the first revision if that is 0. Returns `None` if the commit
@@ -47,6 +50,7 @@ pub fn commit(
     };
     let tree = match files {
         NewFiles::Undone(part) => undone_tree(&repository, part)?,
+        NewFiles::SettingsOf(commit) => tree_with_settings_of(&repository, &before, commit)?,
         NewFiles::Overlaid(files) => overlaid_tree(&repository, before.id(), files)?,
         NewFiles::Merged(files) => file_operations::replace(&repository, &before, files)?,
         NewFiles::Edited(operations) => file_operations::apply(&repository, &before, operations)?,

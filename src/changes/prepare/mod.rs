@@ -2,6 +2,7 @@
 //! the same path through the log as a push.
 
 mod copy;
+mod earlier_settings;
 mod edit;
 mod error;
 mod file_operations;

@@ -171,6 +171,16 @@ pub(crate) enum HostCommand {
         #[arg(value_name = "FILE")]
         file: PathBuf,
     },
+    /// Restore an earlier global/ecconfigd.conf.
+    ///
+    /// Use it if the rules lock the administrators out, such as after a break-in or the loss of all signing keys.
+    /// Commits the file as it was in REVISION, regardless of approvals, writers and signatures. No other file changes,
+    /// and the audit log records it.
+    #[command(after_help = examples(&["ecconfigd restore-settings 7"]))]
+    RestoreSettings {
+        /// A revision of global.
+        revision: u64,
+    },
     /// Import a Subversion repository as a subcluster.
     ///
     /// Revision numbers are preserved, and the source is not modified. The server can keep running. The import is
@@ -284,6 +294,7 @@ impl HostCommand {
                 | Self::Notify(_)
                 | Self::Check { .. }
                 | Self::Recover { .. }
+                | Self::RestoreSettings { .. }
                 | Self::ExportSvn { .. }
                 | Self::Backup { .. }
                 | Self::Verify { target: None, .. }

@@ -10,6 +10,7 @@ mod local_server;
 mod members;
 mod nagios;
 mod ping;
+mod restore_settings;
 mod takeover;
 mod test_notification;
 
@@ -76,6 +77,9 @@ pub(super) fn run(
                 RestoreMode::Standalone
             };
             printer.set_result(backup::restore(layout, file, mode)?)
+        }
+        HostCommand::RestoreSettings { revision } => {
+            printer.set_result(restore_settings::run(args, *revision)?)
         }
         HostCommand::ImportSvn(options) => printer.set_result(import_svn::import(args, options)?),
         HostCommand::ExportSvn { after, secrets, name } => {

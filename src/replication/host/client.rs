@@ -93,6 +93,11 @@ impl HostClient {
         self.call(HostRequest::Import(history), TRANSFER_TIMEOUT)
     }
 
+    /// Commits the settings file of this revision of `global`. Returns the new revision, unless the file is the same.
+    pub fn restore_settings(&self, revision: u64) -> Result<Option<u64>, HostError> {
+        self.call(HostRequest::RestoreSettings { revision }, CHANGE_TIMEOUT)
+    }
+
     /// Allows the server with this host name and key to join.
     pub fn admit(&self, name: &str, key: KeyId) -> Result<(), HostError> {
         self.call(

@@ -3,6 +3,7 @@
 mod client;
 mod cut;
 mod request;
+mod settings;
 
 pub use client::HostClient;
 pub use cut::Cut;

@@ -10,7 +10,7 @@ use ecconfigd_state::{Authority, Command, Rejection};
 use serde::{Deserialize, Serialize};
 use tokio::task;
 
-use super::Cut;
+use super::{Cut, settings};
 use crate::member::Member;
 use crate::membership::admit;
 use crate::proposal::submit;
@@ -29,6 +29,7 @@ pub(crate) enum HostRequest {
     Submit(Box<Command>),
     Propagate,
     Import(ImportedHistory),
+    RestoreSettings { revision: u64 },
     Admit { name: String, key: String },
     Remove { name: String },
     TryAddress { name: String, address: String },
@@ -36,7 +37,14 @@ pub(crate) enum HostRequest {
 
 impl HostRequest {
     pub(super) fn is_change(&self) -> bool {
-        matches!(self, Self::Submit(_) | Self::Import(_) | Self::Admit { .. } | Self::Remove { .. })
+        matches!(
+            self,
+            Self::Submit(_)
+                | Self::Import(_)
+                | Self::RestoreSettings { .. }
+                | Self::Admit { .. }
+                | Self::Remove { .. }
+        )
     }
 }
 
@@ -96,7 +104,7 @@ pub(crate) async fn execute(
     let local = log.member.clone();
     match request {
         // `eccfg join` has replaced the log that this process still has open.
-        HostRequest::Submit(_) | HostRequest::Import(_)
+        HostRequest::Submit(_) | HostRequest::Import(_) | HostRequest::RestoreSettings { .. }
             if local.is_standalone() && is_clustered(&local.layout) =>
         {
             let message = Message::new(
@@ -131,6 +139,10 @@ pub(crate) async fn execute(
             let import = move || submit::import(&log.member, submission, history);
             encode(run_with_quorum(&local, import).await)
         }
+        HostRequest::RestoreSettings { revision } => {
+            let restore = move || settings::restore(&log, submission, revision);
+            encode(run_with_quorum(&local, restore).await)
+        }
         HostRequest::Admit { name, key } => {
             let key = key.parse().map_err(|()| io::Error::other("invalid key"))?;
             let admit = move || log.admit(submission, &name, key).map(drop);
@@ -148,10 +160,10 @@ pub(crate) async fn execute(
 
 /// Runs blocking work that appends to the log. The quorum is checked first, because an entry that an isolated leader
 /// has appended can still be committed much later.
-async fn run_with_quorum(
+async fn run_with_quorum<T: Send + 'static>(
     local: &Member,
-    work: impl FnOnce() -> Result<(), Error> + Send + 'static,
-) -> Result<(), Error> {
+    work: impl FnOnce() -> Result<T, Error> + Send + 'static,
+) -> Result<T, Error> {
     require_quorum(local).await?;
     task::spawn_blocking(work).await.map_err(io::Error::other)?
 }

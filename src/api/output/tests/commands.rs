@@ -106,6 +106,7 @@ pub(super) const CHANGES: &[CommandEntry] = &[
     entry::<ChangeFlag>(&[
         "ecconfigd members admit",
         "ecconfigd members remove",
+        "ecconfigd restore-settings",
         "ecconfigd takeover",
         "ecconfigd notify test",
     ]),

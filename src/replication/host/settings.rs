@@ -1,0 +1,42 @@
+//! Root's way out of rules that lock the administrators out.
+
+use ecconfigd_api::AuditAction;
+use ecconfigd_changes::{NewFiles, PreparedChange, prepare};
+use ecconfigd_momentum::GLOBAL;
+use ecconfigd_repository::{Author, browse};
+use ecconfigd_state::{AuditEvent, Authority, Operation, SubclusterChange};
+
+use crate::{Error, Log, Submission};
+
+/// Commits the settings file of this revision of `global`, whatever the rules say. Returns the new revision, or `None`
+/// if the file is the same. Blocks.
+pub(super) fn restore(
+    log: &Log,
+    submission: Submission,
+    revision: u64,
+) -> Result<Option<u64>, Error> {
+    let local = &log.member;
+    let global = local.machine.store.get(GLOBAL)?;
+    let newest = global.snapshot().head.map_or(0, |head| head.revision);
+    let files = NewFiles::SettingsOf(browse::commit_of(&global, revision)?.into());
+    let Authority { who, from, .. } = submission.authority.clone();
+    let author = Author { who, from, when: local.now() };
+    let message = format!("Restore the settings of revision {revision}\n");
+    let spool = local.layout.spool();
+    let (boot, objects) = match prepare::commit(&global, newest, files, &author, &message, &spool) {
+        Ok(Some(commit)) => commit,
+        Ok(None) => return Ok(None),
+        Err(prepare::Error::Repository(error)) => return Err(error.into()),
+        Err(prepare::Error::Inapplicable(reason) | prepare::Error::InvalidOperation(reason)) => {
+            return Err(Error::Unreplicated(reason));
+        }
+    };
+
+    let PreparedChange { change, quarantine } = PreparedChange::new(vec![boot], objects);
+    let change =
+        SubclusterChange { subcluster: GLOBAL.into(), change: Operation::Move(change), author };
+    let what = format!("bypassed the rules to restore the settings of revision {revision}");
+    let event = AuditEvent::in_subcluster(AuditAction::Host, GLOBAL, what);
+    log.propose(submission.with(event), &change, Some(&quarantine))?;
+    Ok(Some(newest + 1))
+}

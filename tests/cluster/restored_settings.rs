@@ -1,0 +1,28 @@
+//! `ecconfigd restore-settings`.
+
+use crate::fixture::{fails, succeeds};
+use crate::machines::Machines;
+
+const FOREIGN_SIGNER: &str = r#"signatures = required
+signer "intruder" {
+  keys = ( "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIOMqqnkVzrm0SdG6UOoqKLsabgH5C9okWi0dh2l9GKJl" )
+}
+"#;
+
+#[test]
+fn root_lifts_rules_that_lock_everybody_out() {
+    let machines = Machines::cluster(2);
+    let members = machines.read(0, "global/boot/msgc_server.conf");
+    succeeds(machines.push(0, "global", "ecconfigd.conf", FOREIGN_SIGNER));
+    fails(machines.push(0, "global", "ecconfigd.conf", "\n"));
+
+    let restore = |revision| machines.ecconfigd(1, &["restore-settings", revision]);
+    assert!(fails(restore("9")).contains("has no revision 9"));
+    assert!(succeeds(restore("1")).contains("Committed revision 4 of global."));
+    assert!(succeeds(restore("1")).contains("already apply"));
+
+    assert_eq!(machines.read(0, "global/boot/msgc_server.conf"), members);
+    succeeds(machines.push(0, "default", "some.conf", "x\n"));
+    let audit = succeeds(machines.ecconfigd(0, &["audit", "--format", "json"]));
+    assert!(audit.contains("bypassed the rules to restore the settings of revision 1"), "{audit}");
+}
