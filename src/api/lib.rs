@@ -84,10 +84,10 @@ pub use secrets::{
     SecretsResponse,
 };
 pub use subclusters::{
-    ApprovalRequest, ChangeList, ChangeState, ChangeWait, CopyRequest, Followers, IndexEntry,
-    IndexKind, LapsedApproval, Leader, ListedChange, OverrideRequest, PatchWarning, ProposalStatus,
-    RevisionSpan, SCHEDULED_NOTICE, SavedCommit, ScheduleCancellation, ScheduleStatus,
-    SubclusterDeletion, SubclusterHead, attribution,
+    AcceptedCommits, ApprovalRequest, ChangeList, ChangeState, ChangeWait, CopyRequest, Followers,
+    IndexEntry, IndexKind, LapsedApproval, Leader, ListedChange, OverrideRequest, PatchWarning,
+    ProposalStatus, RevisionSpan, SCHEDULED_NOTICE, SavedCommit, ScheduleCancellation,
+    ScheduleStatus, SubclusterDeletion, SubclusterHead, attribution,
 };
 pub use traffic::{
     GateFigures, GateMetric, GateResult, GateVerdict, TrafficCounts, TrafficInterval, TrafficPoint,

@@ -41,9 +41,26 @@ pub struct SubclusterHead {
     #[serde(default, skip_serializing_if = "is_default")]
     #[schemars(with = "Option<BTreeMap<crate::ObjectIdSchema, String>>")]
     pub forced: Option<BTreeMap<Id, String>>,
+    /// If the query has `accepted`: when the recorded changes were accepted, oldest first.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub accepted: Vec<AcceptedCommits>,
     /// Why the repository cannot be read. If set, the other fields are empty.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+}
+
+/// When commits became revisions. With `git push`, an approval or a schedule, that is later than their own dates.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct AcceptedCommits {
+    /// Orders the changes of all subclusters. Both halves of a change have the same number.
+    pub number: u64,
+    /// The commit of the change's last revision.
+    #[schemars(with = "crate::ObjectIdSchema")]
+    pub commit: Id,
+    /// How many revisions the change has.
+    pub revisions: u64,
+    /// The time in Unix seconds.
+    pub time: i64,
 }
 
 /// Who stands behind a revision, as every view shows it: `postmaster (via token ci/deploy), approved by admin`.

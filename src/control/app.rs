@@ -16,7 +16,7 @@ use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::{self, Action, Actor};
 use ecconfigd_policy::running::RunningBudget;
 use ecconfigd_replication::{Keyring, Log};
-use ecconfigd_repository::{RevisionInfo, Subcluster};
+use ecconfigd_repository::{RevisionInfo, Subcluster, browse};
 use ecconfigd_settings::ActiveSettings;
 use ecconfigd_tls::ServerTls;
 use tokio::runtime::Handle;
@@ -43,6 +43,7 @@ use crate::node_reports::NodeReports;
 use crate::rollouts::PlannerLink;
 use crate::saved_files::SaveQueue;
 use crate::secrets::SecretReads;
+use crate::subclusters::accepted;
 use crate::{expiry, notifications, rollouts, scheduled};
 
 /// The state of the running server, shared by the API and the console. Each component owns its own state.
@@ -277,6 +278,20 @@ impl App {
                 let _ = store.get(&name);
             }
         });
+    }
+
+    /// A revision's metadata, dated when the server accepted it. Blocks.
+    ///
+    /// # Errors
+    /// If the revision does not exist or cannot be read.
+    pub fn revision_info(
+        &self,
+        subcluster: &Subcluster,
+        number: u64,
+    ) -> Result<RevisionInfo, ecconfigd_repository::Error> {
+        let mut info = browse::revision_info(subcluster, number)?;
+        info.time = accepted::time_of(&self.log.state(), subcluster, number).unwrap_or(info.time);
+        Ok(info)
     }
 
     /// The author of a revision, with those who pushed and approved it.

@@ -6,7 +6,7 @@ use ecconfigd_api::{NodeHold, NodeMachine, NodeReport, NodeState, Release, Times
 use ecconfigd_fleet::{MachineClaim, NodeAssignment, NodeVerdict, node_state, resolve_name};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_repository::{RevisionInfo, browse};
+use ecconfigd_repository::RevisionInfo;
 
 use crate::app::App;
 use crate::node_reports::{self, ReceivedReport};
@@ -184,6 +184,6 @@ impl<'a> FleetRow<'a> {
         let (name, commit) = self.cause()?;
         let subcluster = app.store.get_if_open(name)?.ok()?;
         let number = subcluster.revision_of(commit)?;
-        Some((name, browse::revision_info(&subcluster, number).ok()?))
+        Some((name, app.revision_info(&subcluster, number).ok()?))
     }
 }

@@ -119,7 +119,7 @@ fn change(
             }
             let options = options.as_deref().cloned().unwrap_or_default();
             let waited = apply_transitions(state, changes, transitions, sender, time)?;
-            record_commit(state, changes, sender, &options, waited);
+            record_commit(state, changes, sender, &options, waited, time);
             if *changes_rules {
                 state.begin_rules_generation();
             }

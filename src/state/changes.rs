@@ -11,6 +11,8 @@ use crate::{Authority, Credential, Operation, State, StateTable, SubclusterChang
 pub const MAX_COMMITTED_CHANGES: usize = 5_000;
 /// Eviction scans the whole table, so it runs only once in this many changes.
 const EVICTION_INTERVAL: u64 = 250;
+/// The first format that records when a change was committed.
+const TIME_FORMAT: u32 = 14;
 
 /// Commits to a subcluster, to `global` or to both, which were submitted together.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,6 +42,9 @@ pub enum ChangeStatus {
     Committed {
         /// Orders the changes of all subclusters.
         number: u64,
+        /// When `boot` moved, in Unix seconds.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        time: Option<i64>,
     },
 }
 
@@ -69,7 +74,7 @@ impl Change {
 
     fn number(&self) -> u64 {
         match self.status {
-            ChangeStatus::Committed { number } => number,
+            ChangeStatus::Committed { number, .. } => number,
             ChangeStatus::Waiting | ChangeStatus::Cancelled(_) => 0,
         }
     }
@@ -79,6 +84,12 @@ impl Changes {
     /// The change that moved `boot` of a subcluster to this commit.
     pub fn ending_at(&self, subcluster: &str, commit: Id) -> Option<&Change> {
         self.committed.get(&format!("{subcluster}/{commit}"))
+    }
+
+    /// The recorded changes that moved `boot` of a subcluster, in no particular order.
+    pub fn committed_to(&self, subcluster: &str) -> Vec<Change> {
+        let prefix = format!("{subcluster}/");
+        self.committed.with_prefix(&prefix).map(|(_, change)| change.clone()).collect()
     }
 
     /// Like [`Self::ending_at`], in the form that the planner reads.
@@ -144,6 +155,7 @@ pub(crate) fn record_commit(
     sender: &Authority,
     options: &ChangeOptions,
     waited: Option<Change>,
+    time: i64,
 ) {
     let mut parts: Vec<ChangePart> = operations.iter().filter_map(moved_part).collect();
     if parts.is_empty() {
@@ -151,6 +163,7 @@ pub(crate) fn record_commit(
     }
     parts.sort_by_key(|part| part.subcluster == GLOBAL);
     let number = state.next_change_number();
+    let time = (state.format() >= TIME_FORMAT).then_some(time);
     let (author, credential) = match waited {
         Some(change) => (change.author, change.credential),
         None => (sender.who.clone(), sender.credential.clone()),
@@ -160,7 +173,7 @@ pub(crate) fn record_commit(
         author,
         credential,
         options: options.clone(),
-        status: ChangeStatus::Committed { number },
+        status: ChangeStatus::Committed { number, time },
     };
     for ChangePart { subcluster, commit, .. } in &change.parts {
         state.changes.committed.insert(format!("{subcluster}/{commit}"), change.clone());
@@ -202,7 +215,7 @@ mod tests {
             author: "postmaster".into(),
             credential: Credential::Host,
             options: ChangeOptions { now: true, ..ChangeOptions::default() },
-            status: ChangeStatus::Committed { number },
+            status: ChangeStatus::Committed { number, time: None },
         };
         changes.committed.insert(format!("default/{}", id(commit)), change);
     }

@@ -20,7 +20,7 @@ fn history_is_filtered_by_author_message_and_days_of_a_time_zone() {
         git.env("GIT_AUTHOR_EMAIL", format!("{author}@example.com"));
         succeeds(git.args(["commit", "--allow-empty", "-m", &message]).output().unwrap());
     }
-    succeeds(clone.git(&["push"]));
+    server.import_commits("default", &clone);
     let history = |query: &str| server.curl(&format!("/console/history?{query}")).send();
 
     let day = "since=2024-03-31&until=2024-03-31";

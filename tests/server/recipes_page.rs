@@ -7,7 +7,7 @@ use crate::readme::{Terminal, type_page};
 
 const PAGE: &str = include_str!("../../docs/recipes.md");
 
-/// Two nodes, a second administrator who has committed a DKIM key, and a change from last Tuesday.
+/// Two nodes, and a second administrator who has committed a DKIM key.
 const SITE: &str = r#"```sh
 mta() { ECCFG_RELOAD=true ECCFG_HEALTH=true ECCFG_PROBE=off env -C / eccfg --root ~/"$@"; }
 mta mta1 bootstrap --username admin --node-name mta1 cm1
@@ -16,11 +16,6 @@ eccfg account add --role administrator postmaster
 openssl genrsa 2048 | eccfg secret add --from - default/dkim/example.com/s1.key
 echo 'opendkim "signer" { selector = "s1"  key = "/opt/msys/ecelerity/etc/conf/default/dkim/%{d}/%{s}.key" }' >> default/ecelerity.conf
 eccfg commit --username postmaster -m 'Sign mail'
-git clone -c user.name=admin -c user.email=admin@example.com "$url" ~/clone
-echo 'Max_Retries = 77' >> ~/clone/default/common.conf
-GIT_COMMITTER_DATE=$(date -R -d 'last tuesday 12:00') git -C ~/clone commit --all -m 'Retry more often'
-git -C ~/clone push
-eccfg pull
 ```"#;
 
 const PULL: &str = "mta mta1 pull --auto && mta mta2 pull --auto";
@@ -41,6 +36,15 @@ fn the_recipes_work_as_printed() {
 
     follow(&mut terminal, "# Recipes");
     type_page(&mut terminal, &SITE.replace("cm1", &address));
+    let clone = server.git().clone_of("default");
+    clone.write("default/common.conf", clone.read("default/common.conf") + "Max_Retries = 77\n");
+    terminal.run(&format!(
+        "GIT_COMMITTER_DATE=$(date -R -d 'last tuesday 12:00') git -C '{}' \
+         -c user.name=admin -c user.email=admin@example.com commit --all -m 'Retry more often'",
+        clone.path.display()
+    ));
+    server.import_commits("default", &clone);
+    terminal.run("eccfg pull");
 
     assert!(follow(&mut terminal, "Give one node").contains("192.0.2.11"));
     follow(&mut terminal, "Throttle");

@@ -1,5 +1,6 @@
 //! Administrative operations on subclusters, the list of the changes that wait in them, and their search.
 
+pub mod accepted;
 mod administrator;
 pub mod change_list;
 mod lifecycle;

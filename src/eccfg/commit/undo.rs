@@ -2,7 +2,9 @@
 //! created here so that it can be signed, and the server repeats the computation before it records the undo.
 
 use ecconfigd_agent::fetch_commit;
-use ecconfigd_api::{ChangeSelector, IncludedRevision, SelectedChanges, SelectedPart};
+use ecconfigd_api::{
+    AcceptedCommits, ChangeSelector, IncludedRevision, SelectedChanges, SelectedPart,
+};
 use ecconfigd_base::message::Message;
 use ecconfigd_client::{Remote, percent_encode};
 use ecconfigd_git::merge::{MergeResult, revision};
@@ -10,8 +12,8 @@ use ecconfigd_git::protocol::UNDO;
 use ecconfigd_worktree::{Checkout, MergeConflict, WorkingCopy, revisions};
 
 use crate::Error;
-use crate::history::Revision;
 use crate::history::reversal::summary;
+use crate::history::{Revision, RevisionTimes, request_accepted};
 use crate::session::Session;
 
 /// Changes to undo, and the result.
@@ -29,6 +31,7 @@ pub struct UndonePart<'a> {
     pub checkout: &'a Checkout,
     pub selected: SelectedPart,
     pub merged: MergeResult,
+    accepted: Vec<AcceptedCommits>,
 }
 
 /// Requests the revisions of the whole changes that `selector` names.
@@ -70,7 +73,8 @@ impl<'a> Undo<'a> {
                 kept,
                 &selected.reencrypted,
             )?;
-            parts.push(UndonePart { index, checkout, selected, merged });
+            let accepted = request_accepted(remote, &checkout.subcluster)?;
+            parts.push(UndonePart { index, checkout, selected, merged, accepted });
         }
         Ok(Self { subcluster: subcluster.to_owned(), selector, parts })
     }
@@ -107,6 +111,7 @@ impl UndonePart<'_> {
     pub fn revisions(&self) -> Result<Vec<Revision<'_>>, Error> {
         let repository = &self.checkout.repository;
         let mut commits = revisions(repository, self.selected.newest.commit.into())?;
+        let times = RevisionTimes::new(&commits, &self.accepted);
         commits.reverse();
         let mut undone = Vec::new();
         // The numbers come from the server, so neither their count nor their range is relied on.
@@ -115,7 +120,8 @@ impl UndonePart<'_> {
             if let Some(index) = number.checked_sub(1)
                 && let Some(&commit) = commits.get(index)
             {
-                undone.push(Revision { number, commit: repository.find_commit(commit)? });
+                let commit = repository.find_commit(commit)?;
+                undone.push(Revision { number, time: times.of(&commit), commit });
             }
         }
         Ok(undone)

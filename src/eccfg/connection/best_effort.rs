@@ -5,7 +5,7 @@ use std::sync::mpsc::channel;
 use std::thread;
 use std::time::Duration;
 
-use ecconfigd_api::{NodeStatus, ProposalStatus};
+use ecconfigd_api::{AcceptedCommits, NodeStatus, ProposalStatus};
 use ecconfigd_client as client;
 use ecconfigd_client::{
     Credentials, HeadsQuery, PasswordSource, RedactedReport, Remote, SubclusterHead, percent_encode,
@@ -14,6 +14,7 @@ use ecconfigd_worktree::WorkingCopy;
 use git2::Oid;
 
 use crate::Error;
+use crate::history::request_accepted;
 use crate::login::password::is_password_given;
 use crate::login::{LoginAs, api_token};
 use crate::session::Session;
@@ -29,6 +30,16 @@ pub fn try_subcluster_head(
 ) -> Option<SubclusterHead> {
     let name = subcluster.to_owned();
     try_request(session, working_copy, move |remote| remote.subcluster(&name, &commits))
+}
+
+/// When the changes of a subcluster were accepted, or `None` if no server responds quickly.
+pub fn try_accepted_changes(
+    session: &Session,
+    working_copy: &WorkingCopy,
+    subcluster: &str,
+) -> Option<Vec<AcceptedCommits>> {
+    let name = subcluster.to_owned();
+    try_request(session, working_copy, move |remote| request_accepted(remote, &name))
 }
 
 /// The names of all subclusters, or `None` if no server responds quickly.

@@ -3,21 +3,26 @@
 pub mod changed_paths;
 mod range;
 pub mod reversal;
+mod times;
 
 use std::ffi::OsStr;
 use std::ops::RangeInclusive;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
+use ecconfigd_api::AcceptedCommits;
+use ecconfigd_base::secret_path;
 use ecconfigd_base::time::format_utc;
 use ecconfigd_worktree::{Checkout, UPSTREAM, WorkingCopy, first_parents, revisions};
 use encoding_rs::{Encoding, UTF_8};
 use git2::{Commit, Oid, Repository};
 
 pub use self::changed_paths::{ChangedPath, FollowedPath, changed_paths};
-pub use self::range::{RevisionRange, date_of, is_revision};
+pub use self::range::{RevisionRange, date_of, has_time, is_revision};
+pub use self::times::{RevisionTimes, accepted_changes, request_accepted};
 use crate::Error;
 use crate::cli::paths::shell_quoted;
+use crate::session::Session;
 
 /// The length of git's abbreviated commit IDs. Fewer digits are a revision number.
 const MIN_ID_DIGITS: usize = 7;
@@ -28,6 +33,8 @@ pub struct Revision<'r> {
     /// Starts at 1.
     pub number: usize,
     pub commit: Commit<'r>,
+    /// See [`RevisionTimes`].
+    pub time: git2::Time,
 }
 
 impl Revision<'_> {
@@ -50,6 +57,7 @@ pub struct History<'r> {
     commits: Vec<Oid>,
     /// The index of the checked-out revision in `commits`.
     checked_out: usize,
+    times: RevisionTimes,
 }
 
 impl<'r> History<'r> {
@@ -70,7 +78,31 @@ impl<'r> History<'r> {
                 break;
             }
         }
-        Ok(Self { repository, commits, checked_out })
+        Ok(Self { repository, commits, checked_out, times: RevisionTimes::default() })
+    }
+
+    /// Loads the history in which to look up a revision argument. Only a time needs a request to the server.
+    pub fn for_argument(
+        session: &Session,
+        working_copy: &WorkingCopy,
+        checkout: &'r Checkout,
+        text: &str,
+    ) -> Result<Self, Error> {
+        let history = Self::of(working_copy, checkout)?;
+        if !has_time(text) {
+            return Ok(history);
+        }
+        Ok(history.dated(&accepted_changes(session, working_copy, checkout, true)))
+    }
+
+    /// Dates the revisions by when the server accepted them.
+    pub fn dated(self, accepted: &[AcceptedCommits]) -> Self {
+        Self { times: RevisionTimes::new(&self.commits, accepted), ..self }
+    }
+
+    /// The time of the revision with this commit.
+    pub fn time_of(&self, commit: &Commit<'_>) -> git2::Time {
+        self.times.of(commit)
     }
 
     /// Finds a revision by its number, by at least seven digits of its commit ID, by one of Subversion's keywords HEAD,
@@ -111,7 +143,7 @@ impl<'r> History<'r> {
         let mut matches = Vec::new();
         for position in 0..self.commits.len() {
             let revision = self.at(position)?;
-            if (period.first..=period.last).contains(&revision.commit.time().seconds()) {
+            if (period.first..=period.last).contains(&revision.time.seconds()) {
                 matches.push(revision);
             }
         }
@@ -223,14 +255,14 @@ impl<'r> History<'r> {
 
     fn at(&self, position: usize) -> Result<Revision<'r>, Error> {
         let commit = self.repository.find_commit(self.commits[position])?;
-        Ok(Revision { number: self.commits.len() - position, commit })
+        Ok(Revision { number: self.commits.len() - position, time: self.time_of(&commit), commit })
     }
 
     /// The index of the latest revision at this time.
     fn position_at(&self, time: i64) -> Result<usize, Error> {
         let mut first = time;
-        for (position, commit) in self.commits.iter().enumerate() {
-            first = self.repository.find_commit(*commit)?.time().seconds();
+        for position in 0..self.commits.len() {
+            first = self.at(position)?.time.seconds();
             if first <= time {
                 return Ok(position);
             }

@@ -44,6 +44,12 @@ impl<'t> RevisionRange<'t> {
     }
 }
 
+/// Whether a revision, or either end of a range, is given as a time.
+pub fn has_time(text: &str) -> bool {
+    let range = RevisionRange::parse(text);
+    [range.from].into_iter().chain(range.to).any(|end| date_of(split_steps(end).0).is_some())
+}
+
 /// Whether the text has the form of a revision or range. The caller must check that no file has this name.
 pub fn is_revision(text: &str) -> bool {
     let range = RevisionRange::parse(text);

@@ -47,10 +47,10 @@ pub fn changed_files<'f>(
 }
 
 /// A one-line summary in the style of the `eccfg log` heading.
-pub fn summary(Revision { number, commit }: &Revision<'_>) -> String {
+pub fn summary(Revision { number, commit, time }: &Revision<'_>) -> String {
     let author = decode(commit, commit.author().name_bytes());
     let message = decode(commit, commit.message_bytes());
     let subject = message.trim_start().lines().next().unwrap_or_default();
-    let text = format!("r{number} | {author} | {} | {subject}", format_time(commit.time()));
+    let text = format!("r{number} | {author} | {} | {subject}", format_time(*time));
     printable(text.as_bytes()).to_string()
 }

@@ -287,6 +287,7 @@ static AUTHENTICATED: &[Route] = &[
             #[cfg(test)]
             openapi: |entry| entry.named("getSubcluster", "Show a subcluster's newest revision")
                 .query::<Vec<ObjectIdSchema>>("commit", "The commits for `pushed_by`, `approved_by` and `forced`.")
+                .query::<bool>("accepted", "Also list when the changes were accepted.")
                 .returns::<SubclusterHead>(200, "The subcluster."),
         }, Operation {
             method: Put,

@@ -1,28 +1,32 @@
 //! Dates as filters and as revisions.
 
-use crate::fixture::Server;
+use crate::fixture::{Clone, Server};
 use crate::machine::Machine;
 
-/// Pushes a commit that claims to be from noon of this day.
-fn push_on(server: &Server, day: &str, subcluster: &str, path: &str, content: &str) {
+/// Imports a revision from noon of this day.
+fn import_on(server: &Server, day: &str, subcluster: &str, path: &str, content: &str) {
     let clone = server.git().clone_of(subcluster);
+    commit_on(&clone, day, path, content);
+    server.import_commits(subcluster, &clone);
+}
+
+fn commit_on(clone: &Clone, day: &str, path: &str, content: &str) {
     clone.write(path, content);
     clone.commit(&format!("Change on {day}"));
-    let mut amend = server.git().command(&clone.path);
+    let mut amend = clone.git.command(&clone.path);
     amend.args(["commit", "--amend", "--no-edit"]);
     amend.env("GIT_COMMITTER_DATE", format!("{day}T12:00:00Z"));
     assert!(amend.output().unwrap().status.success());
-    assert!(clone.git(&["push"]).status.success());
 }
 
 #[test]
 fn a_date_selects_revisions_of_the_subcluster_and_of_global() {
     let server = Server::start();
     let main = "default/ecelerity.conf";
-    push_on(&server, "2020-03-01", "global", "site.conf", "Retry_Interval = 111\n");
-    push_on(&server, "2020-03-01", "default", main, "include \"site.conf\"\n");
-    push_on(&server, "2020-03-03", "default", main, "include \"site.conf\"\nMax_Retries = 7\n");
-    push_on(&server, "2020-03-05", "global", "site.conf", "Retry_Interval = 222\n");
+    import_on(&server, "2020-03-01", "global", "site.conf", "Retry_Interval = 111\n");
+    import_on(&server, "2020-03-01", "default", main, "include \"site.conf\"\n");
+    import_on(&server, "2020-03-03", "default", main, "include \"site.conf\"\nMax_Retries = 7\n");
+    import_on(&server, "2020-03-05", "global", "site.conf", "Retry_Interval = 222\n");
     let machine = Machine::of(&server);
 
     assert!(machine.ok("log --oneline --since 2020-03-03 --until 2020-03-03").starts_with("r3 "));
@@ -54,4 +58,23 @@ fn a_date_selects_revisions_of_the_subcluster_and_of_global() {
     assert_eq!(machine.read(main), "include \"site.conf\"\n");
     assert!(machine.run("cherry-pick --yes default:2020-03-03").status.success());
     assert!(machine.read(main).contains("Max_Retries = 7"));
+}
+
+#[test]
+fn revisions_are_dated_when_the_server_accepted_them() {
+    let server = Server::start();
+    import_on(&server, "2020-03-01", "default", "a.txt", "imported\n");
+    let clone = server.git().clone_of("default");
+    commit_on(&clone, "2020-03-02", "a.txt", "first\n");
+    commit_on(&clone, "2020-03-03", "a.txt", "second\n");
+    assert!(clone.git(&["push"]).status.success());
+    let machine = Machine::of(&server);
+
+    assert!(machine.ok("log --oneline --until 2020-04-01").starts_with("r2 "));
+    assert!(!machine.ok("log -r 3:4").contains("| 2020-"));
+    assert_eq!(machine.ok("cat -r 2020-04-01 a.txt"), "imported\n");
+    let page = server.curl("/console/history?until=2020-04-01").send().text();
+    assert!(page.contains("on 2020-03-01") && !page.contains("on 2020-03-02"), "{page}");
+    assert!(!machine.ok("rollback --yes 2020-04-01").contains("| 2020-"));
+    assert_eq!(machine.read("a.txt"), "imported\n");
 }

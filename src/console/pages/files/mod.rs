@@ -57,7 +57,7 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
 fn subclusters(visit: &Visit) -> Page {
     let card = |name: &str| {
         let newest = visit.app.store.get(name).ok().and_then(|subcluster| {
-            browse::revision_info(&subcluster, subcluster.snapshot().head?.revision).ok()
+            visit.app.revision_info(&subcluster, subcluster.snapshot().head?.revision).ok()
         });
         let mut card = Card::new(Phrase::link(name, url("files", &[("s", &name)])));
         if name == GLOBAL {
@@ -234,7 +234,7 @@ pub(super) fn blame(visit: &Visit) -> Result<Page, Error> {
             return None;
         }
         let Some(info) =
-            revision.and_then(|number| browse::revision_info(&at.subcluster, number).ok())
+            revision.and_then(|number| visit.app.revision_info(&at.subcluster, number).ok())
         else {
             return Some("Too old to show here: run eccfg blame".into());
         };

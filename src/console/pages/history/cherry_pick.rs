@@ -9,7 +9,6 @@ use ecconfigd_control::subclusters::{Administrator, PickPurpose, cherry_pick};
 use ecconfigd_git::merge::revision::with_origin;
 use ecconfigd_http::response::Body;
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_repository::browse;
 use hyper::Response;
 
 use super::revert::conflicts;
@@ -47,7 +46,7 @@ pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
 fn preview(visit: &Visit, failure: Option<&Error>) -> Result<Page, Error> {
     let at = visit.location()?;
     let to = visit.parameters.get("to");
-    let info = browse::revision_info(&at.subcluster, at.revision)?;
+    let info = visit.app.revision_info(&at.subcluster, at.revision)?;
     let title = format!("Cherry-pick revision {} of {}", at.revision, at.name);
     let mut page = action_page(&at, title, "Cherry-pick", failure);
     page.subtitle = summary(visit, at.name, &info);
@@ -141,7 +140,7 @@ fn commit(visit: &Visit) -> Result<Response<Body>, Error> {
     if typed.is_empty() {
         return Err(Error::BadRequest("a commit message is required".into()));
     }
-    let info = browse::revision_info(&at.subcluster, at.revision)?;
+    let info = visit.app.revision_info(&at.subcluster, at.revision)?;
     let merged = merge(visit, &at, PickPurpose::Commit)?;
     // The form has only the subject. Unless that was edited, keep the whole message.
     let text = if typed == info.subject().trim() { &info.message } else { typed };

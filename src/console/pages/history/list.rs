@@ -73,7 +73,7 @@ fn of_all(
         let newest = subcluster.snapshot().head.map_or(0, |head| head.revision);
         let number = positions.get(&name).map_or(newest, |number| newest.min(*number));
         if number > 0 {
-            next.push((browse::revision_info(&subcluster, number)?, subcluster));
+            next.push((visit.app.revision_info(&subcluster, number)?, subcluster));
         }
     }
     let mut rows = Vec::new();
@@ -89,7 +89,7 @@ fn of_all(
             rows.push((name, info));
         }
         if older > 0 {
-            next.push((browse::revision_info(&subcluster, older)?, subcluster));
+            next.push((visit.app.revision_info(&subcluster, older)?, subcluster));
         }
     }
     let from = Vec::from_iter(positions.iter().map(|(name, number)| format!("{name}:{number}")));
@@ -113,7 +113,7 @@ fn of_location(
         let (numbers, older) =
             browse::history(&at.subcluster, next, at.path, REVISIONS - rows.len())?;
         is_known_path |= !numbers.is_empty();
-        rows.extend(read(at, numbers)?.into_iter().filter(|(_, info)| info.matches(filter)));
+        rows.extend(read(visit, at, numbers)?.into_iter().filter(|(_, info)| info.matches(filter)));
         next = older;
     }
     let has_examined_all = at.revision == at.newest && next == 0;

@@ -7,7 +7,7 @@ pub(super) mod revert;
 pub(super) mod revision;
 
 use ecconfigd_control::Error;
-use ecconfigd_repository::{RevisionInfo, browse};
+use ecconfigd_repository::RevisionInfo;
 
 use super::phrases::{ago, outcome, revision_link};
 use crate::html::{HtmlTable, Page, Phrase};
@@ -16,10 +16,11 @@ use crate::visit::{BrowsedLocation, Visit};
 
 /// Reads revisions for [`table`].
 fn read(
+    visit: &Visit,
     at: &BrowsedLocation<'_>,
     numbers: impl IntoIterator<Item = u64>,
 ) -> Result<Vec<(String, RevisionInfo)>, Error> {
-    let read = |number| Ok((at.name.to_owned(), browse::revision_info(&at.subcluster, number)?));
+    let read = |number| Ok((at.name.to_owned(), visit.app.revision_info(&at.subcluster, number)?));
     numbers.into_iter().map(read).collect()
 }
 

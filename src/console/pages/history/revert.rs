@@ -5,7 +5,6 @@ use ecconfigd_changes::prepare::undo_conflicts;
 use ecconfigd_control::Error;
 use ecconfigd_control::push::{DraftContent, select};
 use ecconfigd_http::response::Body;
-use ecconfigd_repository::browse;
 use ecconfigd_validation::counted;
 use hyper::Response;
 
@@ -58,7 +57,7 @@ fn preview(
 ) -> Result<Page, Error> {
     let at = visit.location()?;
     let BrowsedLocation { name, revision, .. } = at;
-    let named = summary(visit, name, &browse::revision_info(&at.subcluster, revision)?);
+    let named = summary(visit, name, &visit.app.revision_info(&at.subcluster, revision)?);
     let (mut page, form, label) = match selector {
         ChangeSelector::Revision(_) => {
             let title = format!("Revert revision {revision} of {name}");
@@ -139,7 +138,7 @@ fn add_revisions(visit: &Visit, page: &mut Page, changes: &SelectedChanges) -> R
     for part in &changes.parts {
         let subcluster = visit.app.store.get(&part.subcluster)?;
         for number in part.revisions().take(LISTED) {
-            rows.push((part.subcluster.clone(), browse::revision_info(&subcluster, number)?));
+            rows.push((part.subcluster.clone(), visit.app.revision_info(&subcluster, number)?));
         }
     }
     if let Some((name, _)) = rows.first() {

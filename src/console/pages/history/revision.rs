@@ -21,7 +21,7 @@ const NAMED_NODES: usize = 8;
 
 pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
     let at = visit.location()?;
-    let info = browse::revision_info(&at.subcluster, at.revision)?;
+    let info = visit.app.revision_info(&at.subcluster, at.revision)?;
     let mut page = Page::new(format!("Revision {} of {}", at.revision, at.name));
     page.breadcrumbs = breadcrumbs(at.name, [format!("r{}", at.revision).into()]);
     page.badge = outcome(visit, at.name, at.revision);

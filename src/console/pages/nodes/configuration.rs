@@ -8,7 +8,6 @@ use ecconfigd_changes::{InspectionRequest, known_nodes};
 use ecconfigd_control::Error;
 use ecconfigd_control::fleet::{FleetRow, InstalledCommit};
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_repository::browse;
 use ecconfigd_validation::{SiteQuery, counted};
 use tokio::runtime::Handle;
 
@@ -48,7 +47,7 @@ fn revisions_of(
     let installed = revision_of(visit, half);
     let rejected = half.rejected.and_then(|commit| subcluster.revision_of(commit));
     let revisions = (1..=newest).rev().take(RECENT_REVISIONS).map(|number| {
-        let revision = browse::revision_info(&subcluster, number)?;
+        let revision = visit.app.revision_info(&subcluster, number)?;
         let result = if installed == Some(number) {
             Phrase::badge(Tone::Good, "installed")
         } else if rejected == Some(number) {

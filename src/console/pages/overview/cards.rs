@@ -12,7 +12,7 @@ use ecconfigd_control::fleet::FleetRow;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::masking::mask;
-use ecconfigd_repository::{RevisionInfo, browse};
+use ecconfigd_repository::RevisionInfo;
 use ecconfigd_validation::counted;
 
 use super::RolloutStatuses;
@@ -422,8 +422,11 @@ fn run(text: &str, command: &str) -> Phrase {
 
 /// A revision with its subject, author and age.
 fn change(visit: &Visit, name: &str, number: u64) -> Phrase {
-    let info =
-        visit.app.store.get(name).and_then(|subcluster| browse::revision_info(&subcluster, number));
+    let info = visit
+        .app
+        .store
+        .get(name)
+        .and_then(|subcluster| visit.app.revision_info(&subcluster, number));
     match info {
         Ok(info) => describe(visit, name, &info),
         Err(_) => revision_link(name, number),

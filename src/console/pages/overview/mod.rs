@@ -16,7 +16,7 @@ use ecconfigd_changes::SnapshotOverrides;
 use ecconfigd_control::Error;
 use ecconfigd_control::rollouts::{local_statuses, status};
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_repository::{RevisionInfo, browse};
+use ecconfigd_repository::RevisionInfo;
 use ecconfigd_validation::counted;
 use tokio::runtime::Handle;
 
@@ -121,7 +121,8 @@ fn is_or_are(count: usize) -> &'static str {
 fn newest_revisions(visit: &Visit) -> Vec<(String, RevisionInfo)> {
     let newest = visit.app.store.names().into_iter().filter_map(|name| {
         let subcluster = visit.app.store.get_if_open(name.as_str())?.ok()?;
-        let info = browse::revision_info(&subcluster, subcluster.snapshot().head?.revision).ok()?;
+        let info =
+            visit.app.revision_info(&subcluster, subcluster.snapshot().head?.revision).ok()?;
         Some((name.to_string(), info))
     });
     newest.collect()
@@ -231,7 +232,7 @@ fn recent_changes(visit: &Visit, mut next: Vec<(String, RevisionInfo)>) -> HtmlT
         ]);
         let subcluster = visit.app.store.get(&name);
         let before =
-            subcluster.and_then(|subcluster| browse::revision_info(&subcluster, info.number - 1));
+            subcluster.and_then(|subcluster| visit.app.revision_info(&subcluster, info.number - 1));
         next.extend(before.map(|before| (name, before)));
     }
     HtmlTable::new(["Revision", "Change", "Author", "Result", "When"], rows).or_empty(

@@ -7,7 +7,6 @@ use ecconfigd_base::message::shorten;
 use ecconfigd_base::time::duration;
 use ecconfigd_control::{Error, rollouts};
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_repository::browse;
 
 use super::badges::{is_unsettled, outcome_badge};
 use super::shown::base_of;
@@ -150,7 +149,7 @@ fn change(visit: &Visit, name: &str, release: Release, stable: Option<Release>) 
         .app
         .store
         .get(name)
-        .and_then(|subcluster| browse::revision_info(&subcluster, revision));
+        .and_then(|subcluster| visit.app.revision_info(&subcluster, revision));
     let Ok(info) = info else { return Phrase::default() };
     let author = Phrase::marked("detail", &visit.app.author(name, &info));
     Phrase::from(prefix) + info.subject() + " " + author

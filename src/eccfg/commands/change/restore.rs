@@ -74,7 +74,8 @@ fn restore_version(
 ) -> Result<(), Error> {
     let (index, path) = working_copy.locate_index(tree_path);
     let checkout = &working_copy.checkouts[index];
-    let history = History::of(working_copy, checkout)?;
+    let history =
+        History::for_argument(session, working_copy, checkout, revision.unwrap_or("HEAD"))?;
     let last = history.last_with(path, history.newest())?.ok_or_else(|| {
         Error::refused(
             format!(

@@ -22,6 +22,7 @@ use crate::commit::undo::Undo;
 use crate::commit::{PushOutcome, Submitter, finish};
 use crate::history::History;
 use crate::history::reversal::unpulled;
+use crate::history::{History, date_of, request_accepted};
 use crate::host::CommandHost;
 use crate::login::LoginAs;
 use crate::outcome::Completion;
@@ -102,7 +103,8 @@ fn run(
     let checkout = &working_copy.checkouts[index];
     let mut remote = session.connect(&working_copy, checkout, LoginAs::Caller)?;
     let newest = fetch_newest(session.agent(), &mut remote, &working_copy)?;
-    let history = History::of(&working_copy, checkout)?;
+    let accepted = request_accepted(&mut remote, &checkout.subcluster)?;
+    let history = History::of(&working_copy, checkout)?.dated(&accepted);
     let selector = match request.target {
         UndoTarget::Revision(text) => {
             ChangeSelector::Revision(history.find_change(text)?.number as u64)

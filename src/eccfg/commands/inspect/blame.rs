@@ -18,7 +18,7 @@ use crate::Error;
 use crate::cli::args::BlameOptions;
 use crate::cli::paths::{resolve, shell_quoted};
 use crate::cli::selection::take_revisions;
-use crate::history::{History, changed_paths, decode, format_time};
+use crate::history::{History, accepted_changes, changed_paths, decode, format_time, has_time};
 use crate::output::Output;
 use crate::output::printer::CommandReport;
 use crate::session::Session;
@@ -38,7 +38,9 @@ pub fn run(session: &Session, options: &BlameOptions) -> Result<BlameReport, Err
     let tree_path = resolve(&working_copy, file)?;
     let (number, path) = working_copy.locate_index(&tree_path);
     let checkout = &working_copy.checkouts[number];
-    let history = History::of(&working_copy, checkout)?;
+    let selects_by_time = revision.as_deref().is_some_and(has_time);
+    let accepted = accepted_changes(session, &working_copy, checkout, selects_by_time);
+    let history = History::of(&working_copy, checkout)?.dated(&accepted);
     checkout.keep_new_objects_in_memory()?;
     let newest = match &revision {
         Some(revision) => history.find(revision)?.commit.id(),
@@ -143,7 +145,7 @@ impl LineOrigin {
         }
         let author = decode(commit, commit.author().name_bytes());
         let author = printable(author.as_bytes()).to_string().chars().take(MAX_AUTHOR).collect();
-        let time = format_time(commit.time());
+        let time = format_time(history.time_of(commit));
         let date = time.split(' ').next().unwrap_or_default().to_owned();
         Self { revision, author, date }
     }

@@ -20,7 +20,9 @@ pub fn run(session: &Session, revision: Option<&str>, file: &Path) -> Result<(),
     }
     let (checkout, path) = working_copy.locate(&tree_path);
     let commit = match revision {
-        Some(text) => History::of(&working_copy, checkout)?.find(text)?.commit.id(),
+        Some(text) => {
+            History::for_argument(session, &working_copy, checkout, text)?.find(text)?.commit.id()
+        }
         None => working_copy.head(checkout)?,
     };
     let files = checkout.files(Some(commit))?;

@@ -162,10 +162,11 @@ fn diff_local(
         }
         checkout.keep_new_objects_in_memory()?;
         let (before, after) = if let Some(change) = &options.change {
-            let commit = History::of(&working_copy, checkout)?.find_change(change)?.commit;
+            let history = History::for_argument(session, &working_copy, checkout, change)?;
+            let commit = history.find_change(change)?.commit;
             (checkout.files(commit.parent_id(0).ok())?, checkout.files(Some(commit.id()))?)
         } else {
-            files_of_range(&working_copy, index, range.as_ref(), format)?
+            files_of_range(session, &working_copy, index, range.as_ref(), format)?
         };
         differences.push((checkout, before, after));
     }
@@ -175,20 +176,22 @@ fn diff_local(
 /// The files of a checkout at the start and at the end of a range. By default, the start is the checked-out revision
 /// and the end is the files on disk.
 fn files_of_range(
+    session: &Session,
     working_copy: &WorkingCopy,
     index: usize,
     range: Option<&RevisionRange<'_>>,
     format: &DiffFormat,
 ) -> Result<(TreeFiles, TreeFiles), Error> {
     let checkout = &working_copy.checkouts[index];
+    let history = |text| History::for_argument(session, working_copy, checkout, text);
     let start = match range {
-        Some(range) => History::of(working_copy, checkout)?.find(range.from)?.commit.id(),
+        Some(range) => history(range.from)?.find(range.from)?.commit.id(),
         None => working_copy.head(checkout)?,
     };
     let before = checkout.files(Some(start))?;
     let after = match range.and_then(|range| range.to) {
         Some(to) => {
-            let end = History::of(working_copy, checkout)?.find_last(to)?.commit.id();
+            let end = history(to)?.find_last(to)?.commit.id();
             checkout.files(Some(end))?
         }
         None => local_files(working_copy, index, format)?,

@@ -20,11 +20,12 @@ pub fn run(session: &Session, options: &ListOptions) -> Result<impl CommandRepor
         Some(directory) => resolve(&working_copy, directory)?,
         None => working_copy.paths.scope.clone(),
     };
-    let names: BTreeSet<Vec<u8>> = files(&working_copy, &directory, options.revision.as_deref())?
-        .into_iter()
-        .filter(|file| is_within(file, &directory))
-        .map(|file| name_below(&file, &directory, options.recursive))
-        .collect();
+    let names: BTreeSet<Vec<u8>> =
+        files(session, &working_copy, &directory, options.revision.as_deref())?
+            .into_iter()
+            .filter(|file| is_within(file, &directory))
+            .map(|file| name_below(&file, &directory, options.recursive))
+            .collect();
     if names.is_empty() && !directory.is_empty() {
         let revision = options.revision.as_ref();
         let revision =
@@ -56,13 +57,17 @@ impl CommandReport for NameReport {
 
 /// All files in a revision of the directory's subcluster or, without a revision, all tracked files.
 fn files(
+    session: &Session,
     working_copy: &WorkingCopy,
     directory: &[u8],
     revision: Option<&str>,
 ) -> Result<Vec<Vec<u8>>, Error> {
     let Some(revision) = revision else { return Ok(working_copy.tracked_files()?) };
     let (checkout, _) = working_copy.locate(directory);
-    let commit = History::of(working_copy, checkout)?.find(revision)?.commit.id();
+    let commit = History::for_argument(session, working_copy, checkout, revision)?
+        .find(revision)?
+        .commit
+        .id();
     let files = checkout.files(Some(commit))?;
     Ok(files.keys().map(|path| checkout.tree_path(path)).collect())
 }

@@ -31,7 +31,7 @@ use crate::commit::submission::CommitSubmission;
 use crate::commit::undo::request_selection;
 use crate::commit::{NewRevisions, PushOutcome, Submitter, finish};
 use crate::history::reversal::summary;
-use crate::history::{History, date_of, decode, is_revision};
+use crate::history::{History, date_of, decode, is_revision, request_accepted};
 use crate::login::LoginAs;
 use crate::outcome::Completion;
 use crate::session::Session;
@@ -113,10 +113,11 @@ pub fn run(
     let mut scratch = ScratchRepository::new()?;
     scratch.borrow_commit(checkout, onto)?;
     let newest = scratch.fetch(session, &mut remote, &heads, source, "HEAD")?;
+    let accepted = request_accepted(&mut remote, source)?;
+    let history = History::at_head(scratch.repository(), newest.commit)?.dated(&accepted);
     let Some(revision) = revision else {
-        return Err(missing_revision_error(session, scratch.repository(), newest, target));
+        return Err(missing_revision_error(session, &history, newest, target));
     };
-    let history = History::at_head(scratch.repository(), newest.commit)?;
     let named = FetchedRevision::found(source, history.find_change(revision))?;
     let change = whole_change(&mut remote, named, paths)?;
     let picked = FetchedRevision { number: change.last, commit: change.commit.into(), ..named };
@@ -406,15 +407,14 @@ fn find_earlier_pick(
 /// The error that asks for a revision, and lists the latest ones of the source.
 fn missing_revision_error(
     session: &Session,
-    repository: &Repository,
+    history: &History<'_>,
     newest: FetchedRevision<'_>,
     target: &str,
 ) -> Error {
-    let FetchedRevision { subcluster: source, number, commit } = newest;
-    let lines = History::at_head(repository, commit).and_then(|history| {
-        let numbers = (1..=history.newest()).rev().take(MAX_LISTED);
-        numbers.map(|number| Ok(format!("\n  {}", summary(&history.revision(number)?)))).collect()
-    });
+    let FetchedRevision { subcluster: source, number, .. } = newest;
+    let numbers = (1..=history.newest()).rev().take(MAX_LISTED);
+    let lines =
+        numbers.map(|number| Ok(format!("\n  {}", summary(&history.revision(number)?)))).collect();
     let lines: String = match lines {
         Ok(lines) => lines,
         Err(error) => return error,

@@ -27,7 +27,7 @@ use super::rollout::request_status;
 use super::subcluster::unknown_subcluster;
 use crate::Error;
 use crate::history::reversal::changed_files;
-use crate::history::{History, Revision};
+use crate::history::{History, Revision, has_time, request_accepted};
 use crate::output::color::PaintedText;
 use crate::output::patch::{PatchFormat, painted};
 use crate::session::Session;
@@ -123,7 +123,10 @@ impl ScratchRepository {
         let known = Vec::from_iter(self.known.iter().copied().filter(|&known| known != newest));
         remote.fetch(subcluster, self.repository(), newest, &known, progress)?;
         self.known.push(newest);
-        let history = History::at_head(self.repository(), newest)?;
+        let mut history = History::at_head(self.repository(), newest)?;
+        if has_time(revision) {
+            history = history.dated(&request_accepted(remote, subcluster)?);
+        }
         FetchedRevision::found(subcluster, history.find(revision))
     }
 

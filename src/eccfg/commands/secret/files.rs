@@ -375,7 +375,8 @@ pub(super) fn show(session: &Session, revision: Option<&str>, file: &Path) -> Re
         let path = printable(&path);
         session.output.warn(format_args!("{path} has uncommitted changes, which are not shown"));
     }
-    let history = History::of(&working_copy, checkout)?;
+    let history =
+        History::for_argument(session, &working_copy, checkout, revision.unwrap_or("BASE"))?;
     let revision = revision.map_or_else(|| history.checked_out(), |text| history.find(text))?;
     let commit = revision.commit.id();
     if !checkout.files(Some(commit))?.contains_key(&secret_path::encrypted(name)) {

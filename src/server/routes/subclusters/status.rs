@@ -3,11 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ecconfigd_api::query::parameters;
+use ecconfigd_api::query::{flag, parameters};
 use ecconfigd_api::{AssignmentKind, NumberedCommit, ReleaseId, SubclusterHead};
 use ecconfigd_changes::SnapshotOverrides;
 use ecconfigd_control::changes::ChangeListener;
 use ecconfigd_control::rollouts::SubclusterRollout;
+use ecconfigd_control::subclusters::accepted;
 use ecconfigd_control::{App, Error, unreadable};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
@@ -127,7 +128,7 @@ pub(super) fn respond(app: &App, status: StatusCode, name: &str) -> HandlerResul
 }
 
 /// Handles `GET /subclusters/NAME`. For each `commit=ID`, the response includes who pushed it and any reason given for
-/// `force-invalid`.
+/// `force-invalid`. With `accepted`, it includes when the changes were accepted.
 pub(crate) async fn get(call: Call<'_>) -> HandlerResult {
     let app = call.app;
     let name = &call.subcluster;
@@ -146,7 +147,13 @@ pub(crate) async fn get(call: Call<'_>) -> HandlerResult {
     let approvers =
         commits.iter().filter_map(|&id| Some((id, app.log.state().pushers.approvers(name, id)?)));
     let approved_by = approvers.collect();
-    let status = SubclusterHead { pushed_by, approved_by, forced, ..load(app, name)? };
+    let mut status = SubclusterHead { pushed_by, approved_by, forced, ..load(app, name)? };
+    if flag(call.query(), "accepted")? {
+        let worker = Arc::clone(app);
+        let name = name.clone();
+        let list = move || accepted::changes(&worker, &name);
+        status.accepted = app.pools.reads.run_for(call.caller, list).await??;
+    }
     Ok(json::ok(&status))
 }
 

@@ -3,7 +3,7 @@
 mod text;
 mod versions;
 
-use ecconfigd_api::Inspection;
+use ecconfigd_api::{AcceptedCommits, Inspection};
 use ecconfigd_evaluate::{NodeProfile, OptionQuery};
 use ecconfigd_validation::{Files, InspectionError, SiteQuery, inspect};
 use ecconfigd_worktree::WorkingCopy;
@@ -15,7 +15,7 @@ use ecconfigd_agent::{custom_profile, ignored_variables, own_profile};
 use crate::Error;
 use crate::cli::args::{EvalOptions, FilesOptions, InspectionOptions};
 use crate::connection::best_effort::try_other_subcluster_of;
-use crate::history::date_of;
+use crate::history::{accepted_changes, date_of, has_time};
 use crate::output::Output;
 use crate::output::printer::CommandReport;
 use crate::session::Session;
@@ -81,7 +81,7 @@ impl Request<'_> {
         let parts = clone.parts()?;
         let mut nodes = QueriedNodes { selected: self.options.node.clone(), ..Default::default() };
         nodes.warnings.extend(GitClone::missing_global(&parts));
-        self.inspect(&clone.subcluster().unwrap_or_default(), parts, nodes)
+        self.inspect(&clone.subcluster().unwrap_or_default(), parts, &[], nodes)
     }
 
     fn in_working_copy(&self, session: &Session) -> Result<Inspection, Error> {
@@ -91,9 +91,17 @@ impl Request<'_> {
         }
         let changes = if self.is_committed() { Vec::new() } else { working_copy.changes()? };
         let parts = Part::of_changes(&working_copy, &changes)?;
+        let revisions = [&self.options.revision, &self.options.global_revision];
+        let mut accepted = Vec::new();
+        if revisions.into_iter().flatten().any(|text| has_time(text)) {
+            for checkout in &working_copy.checkouts {
+                accepted.extend(accepted_changes(session, &working_copy, checkout, true));
+            }
+        }
         self.inspect(
             &working_copy.own_checkout().subcluster,
             parts,
+            &accepted,
             self.nodes(session, &working_copy)?,
         )
     }
@@ -149,7 +157,11 @@ impl Request<'_> {
 
     /// Gives each part the files of its requested revision. If only one part has a request, the other drops its local
     /// changes too.
-    fn select_revisions<'r>(&self, parts: &mut [Part<'r>]) -> Result<Vec<Versions<'r>>, Error> {
+    fn select_revisions<'r>(
+        &self,
+        parts: &mut [Part<'r>],
+        accepted: &[AcceptedCommits],
+    ) -> Result<Vec<Versions<'r>>, Error> {
         let InspectionOptions { revision, global_revision, .. } = self.options;
         if global_revision.is_some() {
             let Some(global) = parts.iter().position(|part| !part.prefix.is_empty()) else {
@@ -175,7 +187,7 @@ impl Request<'_> {
             let wanted = revision.as_ref().filter(|_| index == 0);
             let wanted = wanted.or(global_revision.filter(|_| !part.prefix.is_empty()));
             let wanted = wanted.map(String::as_str).or(self.is_committed().then_some("BASE"));
-            versions.push(Versions::select(part, wanted)?);
+            versions.push(Versions::select(part, wanted, accepted)?);
         }
         Ok(versions)
     }
@@ -185,9 +197,10 @@ impl Request<'_> {
         &self,
         subcluster: &str,
         mut parts: Vec<Part<'_>>,
+        accepted: &[AcceptedCommits],
         mut nodes: QueriedNodes,
     ) -> Result<Inspection, Error> {
-        let versions = self.select_revisions(&mut parts)?;
+        let versions = self.select_revisions(&mut parts, accepted)?;
         let run = |files: &dyn Files| {
             inspect(files, &nodes.known, nodes.selected.as_deref(), &self.query)
         };

@@ -1,6 +1,6 @@
 //! Selects the revision to evaluate, and finds out who set a value.
 
-use ecconfigd_api::{Inspection, InspectionResult, ValueOrigin};
+use ecconfigd_api::{AcceptedCommits, Inspection, InspectionResult, ValueOrigin};
 use ecconfigd_validation::origins_to_blame;
 use ecconfigd_worktree::{read_tree, write_tree};
 use git2::Oid;
@@ -29,8 +29,12 @@ impl<'r> Versions<'r> {
     }
 
     /// Loads the history, and replaces the part's files with those of the `wanted` revision.
-    pub fn select(part: &mut Part<'r>, wanted: Option<&str>) -> Result<Self, Error> {
-        let history = Self::load(part)?;
+    pub fn select(
+        part: &mut Part<'r>,
+        wanted: Option<&str>,
+        accepted: &[AcceptedCommits],
+    ) -> Result<Self, Error> {
+        let history = Self::load(part)?.map(|history| history.dated(accepted));
         if let Some(wanted) = wanted {
             let commit = history.as_ref().ok_or_else(Self::missing)?.find(wanted)?.commit;
             part.before = read_tree(part.repository, Some(commit.tree_id()))?;

@@ -16,7 +16,7 @@ use crate::cli::args::LogOptions;
 use crate::cli::paths::{resolve, versioned_path};
 use crate::cli::selection::{only_revision, split_revision, take_revisions};
 use crate::connection::best_effort::try_subcluster_head;
-use crate::history::{History, RevisionRange, date_of};
+use crate::history::{History, RevisionRange, accepted_changes, date_of, has_time};
 use crate::output::Output;
 use crate::output::printer::{CommandReport, Printer};
 use crate::session::Session;
@@ -34,7 +34,7 @@ pub fn run(session: &Session, mut options: LogOptions, printer: &mut Printer) ->
     ensure_no_file_revision(&working_copy, &options)?;
     let paths = selected_paths(&working_copy, &options)?;
     let checkout = only_checkout(&working_copy, &paths)?;
-    let history = History::of(&working_copy, checkout)?;
+    let history = dated_history(session, &working_copy, checkout, &options)?;
     let in_checkout: Vec<&[u8]> = paths.iter().map(|path| working_copy.locate(path).1).collect();
     let selected = select(&history, checkout, &options, &in_checkout)?;
 
@@ -58,7 +58,7 @@ pub fn run(session: &Session, mut options: LogOptions, printer: &mut Printer) ->
     let newest = at_server.revision.filter(|_| !names_revisions(options));
     let unpulled =
         newest.and_then(|newest| unpulled_revisions_note(place, newest, checkout, &history));
-    let notes = unpulled.into_iter().chain(global_revisions_note(&working_copy, options)?);
+    let notes = unpulled.into_iter().chain(global_revisions_note(session, &working_copy, options)?);
     if let Some(problem) = nothing_found(&history, checkout, options, &in_checkout, &selected)? {
         notes.for_each(|note| session.output.note(note));
         return Err(Error::refused(problem, []));
@@ -66,6 +66,19 @@ pub fn run(session: &Session, mut options: LogOptions, printer: &mut Printer) ->
 
     printer.start_paging()?;
     printer.report(session.output, LogReport { text, history, selected, notes: notes.collect() })
+}
+
+fn dated_history<'r>(
+    session: &Session,
+    working_copy: &WorkingCopy,
+    checkout: &'r Checkout,
+    options: &LogOptions,
+) -> Result<History<'r>, Error> {
+    let selects_by_time = options.time.since.is_some()
+        || options.time.until.is_some()
+        || options.revision.as_deref().is_some_and(has_time);
+    let history = History::of(working_copy, checkout)?;
+    Ok(history.dated(&accepted_changes(session, working_copy, checkout, selects_by_time)))
 }
 
 /// Moves a revision or range from the file arguments to `--revision`.
@@ -150,6 +163,7 @@ fn nothing_found(
 
 /// A note if a search of the whole working copy also has matches in `global`, whose revisions are numbered separately.
 fn global_revisions_note(
+    session: &Session,
     working_copy: &WorkingCopy,
     options: &LogOptions,
 ) -> Result<Option<Message>, Error> {
@@ -158,7 +172,8 @@ fn global_revisions_note(
     if has_paths || names_revisions(options) || !options.has_filters() {
         return Ok(None);
     }
-    let matches = match select(&History::of(working_copy, global)?, global, options, &[b""]) {
+    let history = dated_history(session, working_copy, global, options)?;
+    let matches = match select(&history, global, options, &[b""]) {
         Err(Error::BeforeFirstRevision { .. }) => return Ok(None),
         matches => matches?,
     };

@@ -51,7 +51,7 @@ impl RevisionText<'_> {
         let pushed_by = self.pushed_by.get(&id).map(String::as_str);
         let author = attribution(&author, pushed_by, self.approvers(id));
         let author = printable(author.as_bytes());
-        let time = format_time(commit.time());
+        let time = format_time(history.time_of(&commit));
         let message = decode(&commit, commit.message_bytes());
         let mut lines = message.trim_end().lines().map(|line| printable(line.as_bytes()));
 
@@ -150,7 +150,7 @@ impl RevisionText<'_> {
             approved_by: self.approvers(id).to_vec(),
             forced: self.forced.get(&id).cloned(),
             signature: self.signature(&commit),
-            time: commit.time().seconds(),
+            time: history.time_of(&commit).seconds(),
             message: decode(&commit, commit.message_bytes()),
             changes: changes.collect(),
         })

@@ -43,7 +43,7 @@ pub fn select(
                 names.extend(path.name_if_changed(&commit)?);
             }
         }
-        if number <= span.newest && !names.is_empty() && matches(&filter, &commit) {
+        if number <= span.newest && !names.is_empty() && matches(&filter, history, &commit) {
             selected.push(SelectedRevision { number, paths: names });
         }
     }
@@ -99,12 +99,12 @@ fn filter_of(options: &LogOptions) -> Result<RevisionFilter, Error> {
     })
 }
 
-fn matches(filter: &RevisionFilter, commit: &Commit<'_>) -> bool {
+fn matches(filter: &RevisionFilter, history: &History<'_>, commit: &Commit<'_>) -> bool {
     let author = commit.author();
     filter.matches(FilteredRevision {
         author: &decode(commit, author.name_bytes()),
         email: &decode(commit, author.email_bytes()),
         message: &decode(commit, commit.message_bytes()),
-        time: commit.time().seconds(),
+        time: history.time_of(commit).seconds(),
     })
 }
