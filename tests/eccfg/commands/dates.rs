@@ -78,3 +78,19 @@ fn revisions_are_dated_when_the_server_accepted_them() {
     assert!(!machine.ok("rollback --yes 2020-04-01").contains("| 2020-"));
     assert_eq!(machine.read("a.txt"), "imported\n");
 }
+
+#[test]
+fn undo_by_time_or_head_does_not_miss_a_later_change_to_global() {
+    let server = Server::start();
+    import_on(&server, "2020-03-01", "default", "a.txt", "imported\n");
+    let machine = Machine::of(&server);
+    machine.commit_file("a.txt", "good\n");
+    machine.commit_file("global/b.txt", "bad\n");
+    machine.commit_file("global/ecconfigd.conf", "# settings\n");
+
+    assert!(machine.fails(1, "revert-revision --yes HEAD").contains("revert-revision --global 2`"));
+    assert!(machine.fails(1, "rollback --yes 2020-04-01").contains("rollback --global 1`"));
+    assert!(machine.run("rollback --yes --global 1").status.success());
+    machine.ok("rollback --yes 2020-04-01");
+    assert_eq!(machine.read("a.txt"), "imported\n");
+}

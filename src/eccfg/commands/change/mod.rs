@@ -4,6 +4,7 @@ pub mod add;
 pub mod commit;
 pub mod copy_directory;
 pub mod delete;
+mod later_global;
 pub mod mv_cp;
 pub mod put;
 mod replace_stopped;

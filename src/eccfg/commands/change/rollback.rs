@@ -11,6 +11,7 @@ use ecconfigd_git::merge::revision::tree_of;
 use ecconfigd_worktree::{MergeConflict, TreeChange, WorkingCopy, WorkingCopyLock};
 use git2::Oid;
 
+use super::later_global::GlobalChanges;
 use crate::Error;
 use crate::cli::args::{RevertRevisionOptions, RollbackOptions, SubmitOptions};
 use crate::commands::rollout::request_status;
@@ -20,7 +21,6 @@ use crate::commit::review::{DraftValidation, ReviewRequest};
 use crate::commit::submission::CommitSubmission;
 use crate::commit::undo::Undo;
 use crate::commit::{PushOutcome, Submitter, finish};
-use crate::history::History;
 use crate::history::reversal::unpulled;
 use crate::history::{History, date_of, request_accepted};
 use crate::host::CommandHost;
@@ -113,6 +113,18 @@ fn run(
         UndoTarget::Stop(id) => ChangeSelector::Stop(id.to_owned()),
     };
     let undo = Undo::new(session, &mut remote, &working_copy, &checkout.subcluster, selector)?;
+    if let Some(global) = working_copy.checkouts.get(index + 1) {
+        let mut changes = || GlobalChanges::load(session, &mut remote, &working_copy, global);
+        match request.target {
+            UndoTarget::After(text) if date_of(text).is_some() => {
+                changes()?.ensure_restored(&undo, text, history.find(text)?.number)?;
+            }
+            UndoTarget::Revision(text) if text.eq_ignore_ascii_case("HEAD") => {
+                changes()?.ensure_none_after(&history.find(text)?, &accepted)?;
+            }
+            _ => {}
+        }
+    }
 
     if !undo.conflicts().is_empty() {
         if !request.is_manual {
