@@ -257,3 +257,29 @@ fn checkout_runs_no_command_from_committed_files() {
     }
     assert!(!marker.exists());
 }
+
+#[test]
+fn secret_is_known_by_its_plain_name_although_a_checkout_has_no_plaintext() {
+    let server = Server::start();
+    let laptop = Machine::new(&server);
+    let home = Shell::on(&laptop);
+    home.log_in();
+    home.expect(0, "checkout default work", "");
+    let work = home.cd("work");
+    let key = work.directory.join("tls.key");
+    fs::write(&key, "old key\n").unwrap();
+    work.expect(0, "secret add tls.key", "");
+    work.expect(0, "commit -m Add", "Committed");
+
+    fs::write(&key, "new key\n").unwrap();
+    work.expect(1, "commit --add-all -m Renew", "`eccfg secret add tls.key`");
+    work.expect(0, "secret add tls.key", "");
+    work.expect(0, "commit -m Renew", "Committed");
+
+    work.expect(0, "secret remove tls.key", "");
+    work.expect(0, "commit -m Remove", "Committed");
+    work.expect(0, "log tls.key", "Renew");
+    work.expect(0, "restore tls.key", "A    tls.key.age");
+    work.expect(0, "commit -m Restore", "Committed");
+    work.expect(0, "secret show tls.key", "new key");
+}

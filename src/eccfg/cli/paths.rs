@@ -12,6 +12,7 @@ use ecconfigd_base::secret_path;
 use ecconfigd_worktree::{WorkingCopy, WorkingCopyPaths};
 
 use crate::Error;
+use crate::history::History;
 use crate::session::Session;
 
 /// Resolves an argument to a path relative to the root of the working copy.
@@ -84,12 +85,17 @@ pub fn resolve_unambiguous(working_copy: &WorkingCopy, argument: &Path) -> Resul
 }
 
 /// The path under version control that a resolved path stands for: `PATH.age` for a secret, and otherwise the same.
+/// For a deleted file, the history decides.
 pub fn versioned_path(working_copy: &WorkingCopy, path: Vec<u8>) -> Result<Vec<u8>, Error> {
     let encrypted = secret_path::encrypted(&path);
-    let (_, path_in_checkout) = working_copy.locate(&path);
-    let is_secret = !path_in_checkout.is_empty()
-        && working_copy.exists(&encrypted)
-        && working_copy.secrets().is_plaintext(&path)?;
+    let (checkout, name) = working_copy.locate(&path);
+    let is_secret = if name.is_empty() {
+        false
+    } else if working_copy.exists(&encrypted) {
+        working_copy.secrets().is_plaintext(&path)?
+    } else {
+        !working_copy.exists(&path) && History::of(working_copy, checkout)?.was_secret(name)?
+    };
     Ok(if is_secret { encrypted } else { path })
 }
 

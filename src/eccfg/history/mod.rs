@@ -221,6 +221,21 @@ impl<'r> History<'r> {
         Ok(None)
     }
 
+    /// Whether the last revision that has this file has it as a secret.
+    pub fn was_secret(&self, path: &[u8]) -> Result<bool, Error> {
+        let encrypted = secret_path::encrypted(path);
+        for position in 0..self.commits.len() {
+            let revision = self.at(position)?;
+            if revision.version_of(path)?.is_some() {
+                return Ok(false);
+            }
+            if revision.version_of(&encrypted)?.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Finds an earlier file or directory with the same name and different contents that was deleted before
     /// `revision`, and returns the last revision that contains it.
     pub fn deleted_before(

@@ -67,6 +67,8 @@ pub enum PlaintextState {
     Missing,
     /// This working copy does not know the plaintext.
     Unavailable,
+    /// This working copy does not know the plaintext, but someone has put a file in its place.
+    Replaced,
 }
 
 /// A secret whose plaintext is not cached.
@@ -91,12 +93,18 @@ impl TreeSecrets<'_> {
                 changes.map(|change| (&change.path, change.status)).collect();
             let names: BTreeSet<&Vec<u8>> = base.keys().chain(statuses.keys().copied()).collect();
             let root = checkout.root_in(&working_copy.paths.tree);
+            let unplaced = &self.candidates(checkout)? - &self.placed(checkout)?;
+            let is_ordinary = |blob| self.cache().is_ordinary(&checkout.subcluster, blob);
             for name in names {
                 let Some(path) = plaintext_path(checkout, name) else { continue };
                 let committed = blob_of(base.get(name));
                 let current = blob_on_disk(&root, name)?;
                 let cached = current.or(committed).map(|blob| self.cached(blob)).transpose()?;
+                let is_replaced = unplaced.contains(path)
+                    && !current.is_some_and(is_ordinary)
+                    && disk::file_at(&root, path)?.is_some();
                 let plaintext = match cached.flatten() {
+                    None if is_replaced => PlaintextState::Replaced,
                     None => PlaintextState::Unavailable,
                     Some(content) if is_intact(&root, path, &content)? => PlaintextState::Current,
                     Some(_) if disk::file_at(&root, path)?.is_some() => PlaintextState::Edited,
@@ -109,6 +117,16 @@ impl TreeSecrets<'_> {
             }
         }
         Ok(all)
+    }
+
+    /// Whether any encrypted file is tracked. This is much cheaper than [`Self::list`].
+    pub fn exist(&self) -> Result<bool, Error> {
+        for checkout in &self.working_copy.checkouts {
+            if self.has_encrypted_files(checkout)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// The cached plaintext of a ciphertext.

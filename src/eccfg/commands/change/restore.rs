@@ -7,7 +7,7 @@ use ecconfigd_worktree::{FileStatus, WorkingCopy, WorkingCopyLock};
 
 use crate::Error;
 use crate::cli::args::RestoreOptions;
-use crate::cli::paths::{is_within, resolve_unambiguous, shell_quoted};
+use crate::cli::paths::{is_within, resolve_unambiguous, shell_quoted, versioned_path};
 use crate::cli::selection::take_revisions;
 use crate::history::{History, Revision};
 use crate::output::changes::{print_file, print_reverted};
@@ -28,7 +28,7 @@ pub fn run(
         ));
     }
     for file in &files {
-        let path = resolve_unambiguous(&working_copy, file)?;
+        let path = versioned_path(&working_copy, resolve_unambiguous(&working_copy, file)?)?;
         let is_reverted =
             revision.is_none() && revert_changes(session, &lock, &working_copy, &path, result)?;
         if !is_reverted {

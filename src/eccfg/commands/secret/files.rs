@@ -57,21 +57,28 @@ fn not_a_secret(path: &[u8]) -> Error {
 /// # Errors
 /// [`Error::Refused`] for the first edited plaintext, or [`Error::Worktree`] if the secrets cannot be read.
 pub fn ensure_no_edited_plaintext(working_copy: &WorkingCopy) -> Result<(), Error> {
-    if !SecretCache::of(&working_copy.paths).exists() {
+    if !working_copy.secrets().exist()? {
         return Ok(());
     }
     let is_edited = |secret: &LocalSecret| {
-        secret.plaintext == PlaintextState::Edited && secret.current.is_some()
+        matches!(secret.plaintext, PlaintextState::Edited | PlaintextState::Replaced)
+            && secret.current.is_some()
     };
     let Some(secret) = working_copy.secrets().list()?.into_iter().find(is_edited) else {
         return Ok(());
     };
     let argument = shell_quoted(&secret.path);
+    let discard = if secret.plaintext == PlaintextState::Replaced {
+        let file = working_copy.paths.tree.join(OsStr::from_bytes(&secret.path));
+        format!("to discard them, run `rm {}`", shell_quoted(file.as_os_str().as_bytes()))
+    } else {
+        format!("to discard them, run `eccfg revert {argument}`")
+    };
     Err(Error::refused(
         format!("the secret {} has changes that are not encrypted", printable(&secret.path)),
         [
             &*format!("to keep them, run `eccfg secret add {argument}` before the next pull"),
-            &*format!("to discard them, run `eccfg revert {argument}`"),
+            &*discard,
         ],
     ))
 }
@@ -395,7 +402,7 @@ fn status_of(secret: &LocalSecret) -> &'static str {
         (Some(FileStatus::Modified), _) => "modified",
         (Some(_), _) => "added",
         (None, PlaintextState::Current) => "ok",
-        (None, PlaintextState::Edited) => "edited",
+        (None, PlaintextState::Edited | PlaintextState::Replaced) => "edited",
         (None, PlaintextState::Missing) => "missing",
         (None, PlaintextState::Unavailable) => "encrypted",
     }
