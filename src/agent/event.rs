@@ -30,6 +30,8 @@ pub enum AgentEvent<'a> {
     RevertingStoppedRollout { subcluster: &'a str },
     /// A stop holds back revisions that are newer than the node's.
     HeldBack { subcluster: &'a str },
+    /// The node is held, and so gets no newer revisions.
+    NodeHeld,
     /// The files of a release have been checked out.
     FilesUpdated { updated: &'a UpdatedFiles, is_new_release: bool },
     /// The working copy is at these revisions.

@@ -1,5 +1,6 @@
 //! `eccfg pull --dry-run`: previews the changes that a pull would make.
 
+use ecconfigd_api::AssignmentKind;
 use ecconfigd_worktree::{
     BOOT, FileStatus, MergeStrategy, UpdatePlan, UpdatedFiles, WorkingCopy, WorkingCopyLock,
 };
@@ -7,7 +8,7 @@ use git2::Oid;
 
 use super::assignment::commits_of;
 use super::heads::{fetch_commit, head_release, request_heads};
-use super::report::node_name;
+use super::report::{node_name, own_name};
 use super::secrets;
 use super::update::follow_cluster_boot;
 use crate::mail_server::check::TreeCheck;
@@ -70,7 +71,7 @@ fn added_node_directory(
     Ok(adds_directory.then_some(node))
 }
 
-/// Fetches the newest revisions with their secrets, and returns one commit for each checkout.
+/// Fetches the newest revisions, or those of a hold, with their secrets, and returns one commit for each checkout.
 fn fetch_targets(
     context: Context<'_>,
     lock: &WorkingCopyLock,
@@ -82,7 +83,18 @@ fn fetch_targets(
         remote.branch(&working_copy.own_checkout().subcluster, BOOT)?;
         Ok(())
     })?;
-    let heads = request_heads(&mut remote, &working_copy.subclusters())?;
+    let names = working_copy.subclusters();
+    let assigned = match own_name(context, working_copy)? {
+        Some(node) => remote.subclusters_for(&names, &node)?,
+        None => Vec::new(),
+    };
+    let assignment = assigned.iter().find_map(|head| head.assignment.as_ref());
+    let heads = if assignment.is_some_and(|assignment| assignment.kind == AssignmentKind::Held) {
+        context.emit(AgentEvent::NodeHeld);
+        assigned
+    } else {
+        request_heads(&mut remote, &names)?
+    };
     let release = head_release(working_copy, remote.address(), &heads)?;
 
     let targets = commits_of(working_copy, release.id());

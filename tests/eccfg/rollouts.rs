@@ -600,7 +600,13 @@ fn held_node_is_neither_updated_nor_awaited() {
     let listed = site.nodes[1].ok("nodes default");
     let end = "  held\n\nmta3: held by admin: repair\n\n3 nodes: 1 held, 2 ok\n";
     assert!(listed.ends_with(end), "{listed}");
-    assert!(site.nodes[1].ok("nodes wait").contains("All 2 nodes"), "the held node is skipped");
+    let waited = site.nodes[1].ok("nodes wait");
+    assert!(waited.contains("2 of 3 nodes") && waited.ends_with("offline: mta3\n"), "{waited}");
+    assert!(site.nodes[1].fails(1, "nodes --behind").contains("mta3"));
+    for line in ["pull --dry-run", "pull"] {
+        let printed = text(&site.nodes[2].run(line));
+        assert!(printed.contains("this node is held") && !printed.contains("a.conf"), "{printed}");
+    }
     site.nodes[1].ok("nodes unhold mta3");
     site.pull(2);
     assert_eq!(site.files()[2], "second");

@@ -1,6 +1,6 @@
 //! The end of a run: its result, its closing messages, the hook and the cleanup.
 
-use ecconfigd_api::NodeHealth;
+use ecconfigd_api::{AssignmentKind, NodeHealth};
 use ecconfigd_client::combine_small_packs;
 use ecconfigd_fleet::agent::AgentOutcome;
 use ecconfigd_worktree::WorkingCopy;
@@ -125,6 +125,9 @@ impl Execution<'_> {
         let is_idle = !self.events.has_acted && !self.update.mode.is_automatic;
         if is_idle && self.response.assignment.is_stopped {
             context.emit(AgentEvent::HeldBack { subcluster });
+        }
+        if is_idle && self.response.assignment.kind == AssignmentKind::Held {
+            context.emit(AgentEvent::NodeHeld);
         }
         if self.commands.mail_server.is_some() {
             self.state.warned_of_no_reload = false;

@@ -44,6 +44,10 @@ pub fn print_event(
             ))
             .hint(format!("to see why, run `eccfg rollout status --subcluster {subcluster}`")),
         ),
+        AgentEvent::NodeHeld => output.note(
+            Message::new("this node is held, so it gets no newer revisions")
+                .hint("to let it update again, run `eccfg nodes unhold NODE`"),
+        ),
         AgentEvent::HeldBack { subcluster } => output.warn(
             Message::new(format!(
                 "newer revisions are held back, because the rollout of {subcluster} has stopped"

@@ -94,7 +94,8 @@ impl CommandReport for NodesReport<'_> {
         let mut selected = self.selected();
         warn_unresponsive_members(session, &list.silent);
         if !self.is_filtered() {
-            selected.retain(|node| lacks_newest(node) || !node.running);
+            // A held node is behind on purpose.
+            selected.retain(|node| (lacks_newest(node) && !node.held) || !node.running);
         }
         let Some(worst) = selected.iter().min_by_key(|node| node.state) else { return Ok(()) };
 
@@ -124,7 +125,7 @@ impl CommandReport for NodesReport<'_> {
 }
 
 fn lacks_newest(row: &NodeStatus) -> bool {
-    (row.own.is_behind || row.global.is_behind) && !row.held
+    row.own.is_behind || row.global.is_behind
 }
 
 fn details_hint(node: &NodeStatus) -> String {

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use ecconfigd_api::NodeStatus;
 use ecconfigd_api::output::WaitResult;
+use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_client as client;
 use ecconfigd_client::{NodeList, Remote};
 use ecconfigd_fleet::WaitState;
@@ -20,6 +21,8 @@ use crate::session::Session;
 const MIN_PAUSE: Duration = Duration::from_millis(250);
 /// The delay between requests as a multiple of the response time, which limits the load on the server.
 const PAUSE_FACTOR: u32 = 10;
+/// Maximum number of skipped nodes that are named.
+const MAX_LISTED: usize = 5;
 
 /// Waits until all online nodes are running the given revision or a later one.
 ///
@@ -122,7 +125,15 @@ impl Target {
 
         if total > 0 && late.is_empty() {
             warn_unresponsive_members(session, &list.silent);
+            let skipped = all.iter().filter(|node| state(node) == WaitState::Skipped);
+            let skipped = Vec::from_iter(skipped.map(|node| node.node.as_bytes().to_vec()));
             session.output.info(match total {
+                _ if !skipped.is_empty() => format!(
+                    "Revision {revision} is running on {total} of {} nodes of {subcluster}.\n\
+                     Skipped because held or offline: {}",
+                    all.len(),
+                    printable_truncated_list(&skipped, MAX_LISTED)
+                ),
                 1 => format!("The only node of {subcluster} is running revision {revision}."),
                 _ => format!("All {total} nodes of {subcluster} are running revision {revision}."),
             });
