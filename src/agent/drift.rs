@@ -1,15 +1,17 @@
 //! Drift: differences between a node and its revision. Detects uncommitted changes and changed running options,
 //! uploads the patch, and reverts the changes if the settings say so.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::time::Duration;
 
-use ecconfigd_base::files;
 use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_base::time::{timed, unix_now};
+use ecconfigd_base::{files, secret_path};
 use ecconfigd_client::{RedactedFile, Remote};
+use ecconfigd_evaluate::NodeProfile;
 use ecconfigd_git::diff::Diff;
-use ecconfigd_momentum::include_path::IncludeTarget;
+use ecconfigd_momentum::include_path::{IncludeTarget, WORKING_COPY};
 use ecconfigd_validation::{EDITS_FILE, drifted_options};
 use ecconfigd_worktree::{LocalChange, WorkingCopy, WorkingCopyLock};
 use git2::{ObjectType, Oid, TreeEntry};
@@ -57,19 +59,21 @@ pub fn record_installed_edits(context: Context<'_>, output: &[u8]) {
 
 /// Summarizes the changed paths in the working copy and among the installed copies.
 pub fn local_edits(
+    context: Context<'_>,
     working_copy: &WorkingCopy,
     record: &AgentState,
 ) -> Result<Option<String>, Error> {
     let installed = fs::read_to_string(working_copy.paths.state.join(INSTALLED_FILE)).ok();
-    Ok(match (working_copy_edits(working_copy, record)?, installed) {
+    Ok(match (working_copy_edits(context, working_copy, record)?, installed) {
         (Some(edited), Some(installed)) => Some(format!("{edited}, {installed}")),
         (edited, installed) => edited.or(installed),
     })
 }
 
-/// Summarizes the changed paths, ignoring untracked files. A new change can take five minutes to be detected, but a
+/// Summarizes the changed paths and untracked overrides. A new change can take five minutes to be detected, but a
 /// reverted one disappears from the next report.
 fn working_copy_edits(
+    context: Context<'_>,
     working_copy: &WorkingCopy,
     record: &AgentState,
 ) -> Result<Option<String>, Error> {
@@ -81,7 +85,7 @@ fn working_copy_edits(
     if record.clean_scan.as_ref().is_some_and(|(ids, time)| *ids == commits && is_recent(*time)) {
         return Ok(None);
     }
-    let edits = timed("scan for local changes", || scan_for_edits(working_copy))?;
+    let edits = timed("scan for local changes", || scan_for_edits(context, working_copy))?;
     AgentState::update_if_possible(state, |record| {
         record.clean_scan = edits.is_none().then_some((commits, now))
     });
@@ -93,10 +97,46 @@ pub fn expire_scan(working_copy: &WorkingCopy) {
     AgentState::update_if_possible(&working_copy.paths.state, |record| record.clean_scan = None);
 }
 
-fn scan_for_edits(working_copy: &WorkingCopy) -> Result<Option<String>, Error> {
+fn scan_for_edits(
+    context: Context<'_>,
+    working_copy: &WorkingCopy,
+) -> Result<Option<String>, Error> {
     let changes = working_copy.tracked_changes()?;
-    let paths: Vec<Vec<u8>> = changes.iter().map(|change| working_copy.path_of(change)).collect();
+    let mut paths: Vec<Vec<u8>> =
+        changes.iter().map(|change| working_copy.path_of(change)).collect();
+    // An unreadable `environment` file is reported as the node's failure.
+    if let Ok(node) = own_profile(context) {
+        let mut overrides = untracked_overrides(working_copy, &node)?;
+        overrides.retain(|path| !paths.contains(path));
+        paths.extend(overrides.iter().map(|path| [path, &b" (untracked)"[..]].concat()));
+    }
     Ok((!paths.is_empty()).then(|| printable_truncated_list(&paths, MAX_LISTED)))
+}
+
+/// The untracked files that the node's search path finds instead of tracked ones. The patch omits their contents,
+/// which may be keys.
+fn untracked_overrides(
+    working_copy: &WorkingCopy,
+    node: &NodeProfile,
+) -> Result<BTreeSet<Vec<u8>>, Error> {
+    let in_tree = |directory: &String| {
+        let directory = format!("{directory}/");
+        Some(directory.strip_prefix(WORKING_COPY)?.strip_prefix('/')?.as_bytes().to_vec())
+    };
+    let directories: Vec<Vec<u8>> = node.search_path.iter().filter_map(in_tree).collect();
+    let files = working_copy.tracked_files()?;
+    let tracked: BTreeSet<&[u8]> =
+        files.iter().map(|file| secret_path::decrypted(file).unwrap_or(file)).collect();
+    let mut overrides = BTreeSet::new();
+    for (position, directory) in directories.iter().enumerate() {
+        for name in tracked.iter().filter_map(|file| file.strip_prefix(&directory[..])) {
+            let mut candidates =
+                directories[..position].iter().map(|earlier| [&earlier[..], name].concat());
+            let found = candidates.find(|path| working_copy.exists(path));
+            overrides.extend(found.filter(|path| !tracked.contains(&path[..])));
+        }
+    }
+    Ok(overrides)
 }
 
 /// Uploads the patch of the uncommitted changes in the node's own working copy, unless it is empty or was already
@@ -107,7 +147,7 @@ pub fn upload_edits(
     working_copy: &WorkingCopy,
 ) -> Result<(), Error> {
     let record = AgentState::load(&working_copy.paths.state);
-    if working_copy.paths.is_updating() || local_edits(working_copy, &record)?.is_none() {
+    if working_copy.paths.is_updating() || local_edits(context, working_copy, &record)?.is_none() {
         return Ok(());
     }
     let Some(node) = known_name(context)?.map(|name| name.to_ascii_lowercase()) else {

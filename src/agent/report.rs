@@ -64,7 +64,7 @@ pub fn node_report(
     }
 
     let commits = ids(&commits_of(working_copy, current));
-    let edits = local_edits(working_copy, &record).unwrap_or_else(|error| {
+    let edits = local_edits(context, working_copy, &record).unwrap_or_else(|error| {
         tracing::debug!("cannot scan for local changes: {error}");
         None
     });

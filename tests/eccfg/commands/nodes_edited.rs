@@ -85,3 +85,20 @@ fn index_of_a_large_checkout_records_mtimes_to_avoid_rereading_files() {
     let index = Machine::of(&server).git(".", &["ls-files", "--debug"]);
     assert!(index.matches("mtime: 0:0").count() <= 64, "{index}");
 }
+
+#[test]
+fn untracked_file_is_drift_if_it_overrides_a_committed_one() {
+    let server = Server::start();
+    server.git().clone_of("default").push_file("default/policy.lua", "return 1\n");
+    let machine = Machine::named(&server, "mta1");
+    for path in ["mta1/policy.lua", "mta1/other.lua", "mta2/policy.lua"] {
+        machine.write(path, "return 2\n");
+    }
+    age_last_scan(&machine);
+    machine.ok("pull");
+    let printed = machine.fails(1, "drift");
+    assert!(printed.contains("changes: mta1/policy.lua (untracked)\n"), "{printed}");
+    machine.remove("mta1/policy.lua");
+    machine.ok("pull");
+    machine.ok("drift");
+}
