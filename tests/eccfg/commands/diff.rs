@@ -215,4 +215,9 @@ fn effective_diff_compares_two_nodes() {
         let printed = machine.fails(code, line);
         assert!(printed.contains(expected), "{line}: {printed}");
     }
+
+    Machine::named(&server, "mta2").ok("pull");
+    machine.ok("add mta2");
+    let noted = machine.run("diff mta1 mta2").stderr;
+    assert!(String::from_utf8_lossy(&noted).contains("`eccfg diff --effective mta1 mta2`"));
 }

@@ -76,6 +76,7 @@ fn diff_working_copy(
     options: DiffOptions,
     printer: &mut Printer,
 ) -> Result<(), Error> {
+    node_diff::note_if_not_compared(session, &options);
     let format = &if options.effective {
         DiffFormat::Effective(EffectiveView::new(session, &options)?)
     } else {

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use ecconfigd_api::DiffNote;
+use ecconfigd_base::message::Message;
 use ecconfigd_evaluate::NodeProfile;
 use ecconfigd_validation::{InspectionError, profile_of};
 
@@ -10,7 +11,7 @@ use super::eval::explained;
 use crate::Error;
 use crate::cli::args::DiffOptions;
 use crate::cli::selection::{SubclusterPair, is_known_path};
-use crate::connection::best_effort::try_other_subcluster_of;
+use crate::connection::best_effort::{try_node_names, try_other_subcluster_of};
 use crate::output::printer::Printer;
 use crate::session::Session;
 use crate::validate::nodes::reported_and_own;
@@ -25,6 +26,31 @@ pub fn names<'a>(session: &Session, options: &'a DiffOptions) -> Option<Subclust
             && is_known_path(&working_copy, Path::new(name))
     };
     (!pair.sides.iter().any(|(name, _)| is_path(name))).then_some(pair)
+}
+
+/// Without `--effective`, the names of two nodes select their directories. An empty result would then suggest that the
+/// nodes are the same.
+pub fn note_if_not_compared(session: &Session, options: &DiffOptions) {
+    let [one, other] = &options.files[..] else { return };
+    let Ok(working_copy) = session.working_copy() else { return };
+    if options.effective
+        || !options.files.iter().all(|name| working_copy.paths.tree.join(name).is_dir())
+    {
+        return;
+    }
+    let nodes = try_node_names(session, &working_copy).unwrap_or_default();
+    let is_node =
+        |name: &Path| nodes.iter().any(|node| name.as_os_str().eq_ignore_ascii_case(node));
+    if is_node(one) && is_node(other) {
+        let one = one.display();
+        let other = other.display();
+        session.output.note(
+            Message::new(format!(
+                "showing the changes in the directories {one} and {other}, not how the nodes differ"
+            ))
+            .hint(format!("to compare the nodes, run `eccfg diff --effective {one} {other}`")),
+        );
+    }
 }
 
 /// Compares the nodes if the clone has both, and returns whether it does.
