@@ -172,8 +172,8 @@ async fn handle_form(
     let form = Parameters::of_form(&mut request, MAX_FORM).await?;
     // The account may have changed while the form was being received.
     let visitor = Visitor::of(console, visitor.caller.client, &request, Activity::User).await?;
-    // An error page repeats the editor's text, so that the visitor does not lose it.
-    let typed = form.get("content").to_owned();
+    // An error page repeats the editor's text, so that the visitor does not lose it. Browsers end lines with CRLF.
+    let typed = form.get("content").replace("\r\n", "\n");
     let visit = Visit { parameters: form, ..Visit::new(console, visitor.clone(), &request) };
     match submit_form(console, name, visit).await {
         Err(error) if !typed.is_empty() && !error.is_unexpected() => {
