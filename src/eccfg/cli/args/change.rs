@@ -9,7 +9,7 @@ use crate::cli::time::{parse_bake, parse_timeout};
 
 #[derive(Debug, Args)]
 pub struct CommitOptions {
-    /// Add all untracked files without prompting.
+    /// Add all untracked files without prompting. As in git, -am adds none.
     #[arg(short, long)]
     pub add_all: bool,
     /// Delete all missing files without prompting.
