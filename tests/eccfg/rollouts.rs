@@ -624,6 +624,8 @@ fn commit_can_request_waves_when_the_settings_have_none() {
     site.nodes[2].write("a.conf", "second\n");
     let printed = site.nodes[2].fails(1, "commit --waves canery -m Second");
     assert!(printed.contains("invalid wave \"canery\""), "{printed}");
+    assert!(site.nodes[2].fails(1, "commit -n --waves canery").contains("invalid wave"));
+    site.nodes[2].ok("commit -n --waves canary,100%");
     assert!(site.nodes[2].fails(1, "commit --bake 5 -m Second").contains("requires waves"));
     site.nodes[2].ok("commit --waves canary,100% --bake 3600 -m Second");
     eventually("the first wave has the revision", || {

@@ -1,7 +1,9 @@
 //! Shows a drafted change and what else would go out with it, and asks for the user's consent.
 
+use ecconfigd_agent::{fetch_newest, settings_at};
 use ecconfigd_api::output::CommitResult;
 use ecconfigd_api::{IncludedRevision, RolloutStatus};
+use ecconfigd_fleet::rollout::PlanRequest;
 use ecconfigd_git::protocol::INCLUDE;
 use ecconfigd_validation::counted;
 use ecconfigd_worktree::{GLOBAL, WorkingCopy};
@@ -75,6 +77,7 @@ impl Submitter<'_> {
             }
         }
         if options.dry_run {
+            self.check_waves(draft, request.working_copy)?;
             session.output.info("Dry run: nothing was committed.");
             return Ok(false);
         }
@@ -139,6 +142,26 @@ impl Submitter<'_> {
             && self.options.deploy.force_invalid.is_none();
         self.messages.shown_diagnostics +=
             &validate_and_print(self.session, &comparison, is_enforced)?;
+        Ok(())
+    }
+
+    /// Checks `--waves` against the latest settings, as the server does for a push.
+    fn check_waves(
+        &mut self,
+        draft: &DraftChange<'_>,
+        working_copy: &WorkingCopy,
+    ) -> Result<(), Error> {
+        let Some(waves) = &self.options.deploy.waves else { return Ok(()) };
+        let words = waves.split([',', ' ']).filter(|word| !word.is_empty());
+        let plan = PlanRequest { waves: words.map(str::to_owned).collect(), bake: None };
+        self.lock()?;
+        let newest = fetch_newest(self.session.agent(), &mut self.remote, working_copy)?;
+        let global = working_copy.checkouts.len() - 1;
+        let settings = settings_at(&working_copy.checkouts[global].repository, newest[global]);
+        for part in &draft.parts {
+            let checked = plan.validate(&settings, &part.checkout.subcluster);
+            checked.map_err(|error| Error::refused(error.to_string(), []))?;
+        }
         Ok(())
     }
 
