@@ -148,7 +148,7 @@ pub fn addresses(
     found
 }
 
-fn is_same_server(one: &Address, other: &Address) -> bool {
+pub(super) fn is_same_server(one: &Address, other: &Address) -> bool {
     let is_same_host =
         one.host.eq_ignore_ascii_case(&other.host) || one.is_loopback() && other.is_loopback();
     is_same_host && one.port == other.port

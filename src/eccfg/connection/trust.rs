@@ -12,6 +12,7 @@ use ecconfigd_momentum::Address;
 use ecconfigd_tls as tls;
 use rustls::ClientConfig;
 
+use super::failover::{Learned, addresses, is_same_server};
 use crate::Error;
 use crate::cli::args::VerificationOptions;
 use crate::cli::caller_files::CallerFiles;
@@ -31,6 +32,54 @@ pub fn trust_server(
     files: CallerFiles,
     changed: &mut ChangeFlag,
 ) -> Result<(), Error> {
+    match verify(session, server, options, files)? {
+        Some(trust) => save_trust(session, &trust, changed),
+        None => Ok(()),
+    }
+}
+
+/// Like [`trust_server`], but also stops trusting every key that this server may have had before. One of them may have
+/// been stolen, and pinned under another name of the server.
+pub fn replace_server_key(
+    session: &Session,
+    server: &Address,
+    options: &VerificationOptions,
+    files: CallerFiles,
+    changed: &mut ChangeFlag,
+) -> Result<(), Error> {
+    let server = server.with_default_port();
+    let others = other_servers(session, &server)?;
+    let Some(mut trust) = verify(session, &server, options, files)? else { return Ok(()) };
+    let mut removed = Vec::new();
+    if let TrustStore::Keys(pins) = &mut trust {
+        removed.extend(pins.extract_if(.., |pin| {
+            pin.address != server && !others.iter().any(|other| is_same_server(other, &pin.address))
+        }));
+    }
+    save_trust(session, &trust, changed)?;
+    for pin in removed {
+        session.output.info(format_args!("Removed the key that was pinned for {}.", pin.address));
+    }
+    Ok(())
+}
+
+/// The addresses that are not just other names of `server`, because `repo=` lists them next to it. The network cannot
+/// show that, because an impostor may control it.
+fn other_servers(session: &Session, server: &Address) -> Result<Vec<Address>, Error> {
+    let origin = session.working_copy_for_names().ok().and_then(|own| own.origin().ok());
+    let listed = addresses(session.cluster_boot()?.as_ref(), origin.as_ref(), Learned::default());
+    let (same, others): (Vec<_>, Vec<_>) =
+        listed.into_iter().partition(|address| is_same_server(address, server));
+    Ok(if same.is_empty() { Vec::new() } else { others })
+}
+
+/// Returns the trust store with this server added, or `None` if the server needs no verification.
+fn verify(
+    session: &Session,
+    server: &Address,
+    options: &VerificationOptions,
+    files: CallerFiles,
+) -> Result<Option<TrustStore>, Error> {
     let mut trust = TrustStore::load(&session.layout)?;
     let machine = session.user.as_ref().map_or(&session.layout, |user| &user.machine);
 
@@ -52,24 +101,24 @@ pub fn trust_server(
             ServerVerification::parse(text).map_err(|error| Error::usage(error, []))?
         }
         (None, Some(authorities)) => ServerVerification::Authorities(authorities),
-        (None, None) if is_trusted(server, &trust)? => return Ok(()),
+        (None, None) if is_trusted(server, &trust)? => return Ok(None),
         (None, None) if is_local_server(machine, server) => {
             ServerVerification::LocalServer(machine)
         }
         (None, None) => ServerVerification::Prompt(&mut confirm),
     };
-    let before = trust.clone();
     let accepted = trust.accept(server, verification);
     accepted.map_err(|error| unverified.map_or(error, Into::into))?;
-
-    let is_changed = trust != before;
-    save_trust(session, &trust, is_changed)?;
-    changed.mark_if(is_changed);
-    Ok(())
+    Ok(Some(trust))
 }
 
 /// Saves the trust store. If it has changed, first withdraws what relied on the previous keys.
-fn save_trust(session: &Session, trust: &TrustStore, is_changed: bool) -> Result<(), Error> {
+fn save_trust(
+    session: &Session,
+    trust: &TrustStore,
+    changed: &mut ChangeFlag,
+) -> Result<(), Error> {
+    let is_changed = *trust != TrustStore::load(&session.layout)?;
     if session.user.is_none() {
         let etc = session.layout.etc();
         std::fs::create_dir_all(&etc).map_err(Error::file(&etc))?;
@@ -84,6 +133,7 @@ fn save_trust(session: &Session, trust: &TrustStore, is_changed: bool) -> Result
         members.save(&session.layout)?;
     }
     trust.save(&session.layout)?;
+    changed.mark_if(is_changed);
     Ok(())
 }
 

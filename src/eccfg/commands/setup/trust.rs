@@ -6,7 +6,7 @@ use ecconfigd_momentum::Address;
 use crate::Error;
 use crate::cli::args::TrustOptions;
 use crate::cli::caller_files::CallerFiles;
-use crate::connection::trust::trust_server;
+use crate::connection::trust::replace_server_key;
 use crate::session::Session;
 
 pub fn run(
@@ -19,7 +19,7 @@ pub fn run(
         Some(server) => server.parse()?,
         None => session.working_copy()?.origin()?,
     };
-    trust_server(session, &server, &options.verification, files, changed)?;
+    replace_server_key(session, &server, &options.verification, files, changed)?;
     session.output.info(format_args!("This node now trusts {server}."));
     Ok(())
 }
