@@ -412,6 +412,29 @@ mod any_umask {
         ));
     }
 
+    /// With `fs.protected_regular`, root can edit only its own files in `etc`.
+    #[test]
+    fn cluster_boot_belongs_to_root() {
+        assert_no_escalation(&format!(
+            r#"umask 077
+            {SERVER_AND_NODE}
+            boot=$etc/cluster.boot
+            rm -r "$boot" "$etc/conf" "$etc/.eccfg/conf"
+            fails "$bin/eccfg" bootstrap 127.0.0.1:1
+            test ! -e "$boot"
+            "$bin/eccfg" --username admin --password-file /srv/password bootstrap --node-name mta1
+            test "$(stat -c %U:%G:%a "$boot")" = root:ecuser:664
+            echo repo=localhost:2027 >>"$boot"
+            chown ecuser "$boot" && chmod 6755 "$boot"
+            "$bin/eccfg" relocate localhost
+            test "$(stat -c %U:%G:%a "$boot")" = root:ecuser:664
+            printf '%s\n' cluster_name=default node_name=mta1 repo=auto | cmp - "$boot"
+            secret "$etc/secret" S3CRET && ln -f "$etc/secret" "$boot"
+            fails "$bin/eccfg" pull --auto
+            test "$(stat -c %U:%G:%a "$boot")" = root:root:600"#
+        ));
+    }
+
     #[test]
     fn restrictive_umask_is_respected() {
         assert_no_escalation(&format!(

@@ -15,6 +15,7 @@ use crate::cli::args::GlobalOptions;
 use crate::cli::requirement::Requirement;
 use crate::connection::ImpairmentWarning;
 use crate::login::LoginCache;
+use crate::login::shared_file::NewSharedFile;
 use crate::output::Output;
 use crate::user::{BOOTSTRAP_HINT, LOGIN_HINT, UserContext};
 
@@ -29,6 +30,8 @@ pub struct Session {
     pub temporary_checkout: Option<TemporaryCheckout>,
     /// The key to present to servers instead of the one that belongs to the credentials.
     pub presented_key: Option<NodePrivateKey>,
+    /// Set if root has started eccfg on a machine without a cluster.boot.
+    pub new_cluster_boot: Option<NewSharedFile>,
     pub login: LoginCache,
     pub impairment_warning: ImpairmentWarning,
     environment: NodeEnvironment,
@@ -67,6 +70,7 @@ impl Session {
             user: None,
             temporary_checkout: None,
             presented_key: None,
+            new_cluster_boot: None,
             login: LoginCache::default(),
             impairment_warning: ImpairmentWarning::default(),
             environment: NodeEnvironment::default(),

@@ -4,6 +4,7 @@ pub mod api_token;
 pub mod password;
 pub mod privileges;
 pub mod registration;
+pub mod shared_file;
 
 use std::cell::OnceCell;
 use std::fs;

@@ -17,12 +17,13 @@ use nix::fcntl::{AtFlags, OFlag};
 use nix::unistd::{User, fchownat, geteuid};
 
 use super::LoginAs;
+use super::shared_file::{self, NewSharedFile};
 use crate::Error;
 use crate::session::Session;
 
 /// Switches to the service user if running as root. Reads the caller's identity and password file first, because they
 /// may be readable only by root.
-pub fn drop_privileges(session: &Session) -> Result<(), Error> {
+pub fn drop_privileges(session: &mut Session) -> Result<(), Error> {
     // A checkout belongs to the caller, and `UserContext::select` has verified that.
     if session.user.is_some() {
         return Ok(());
@@ -32,7 +33,7 @@ pub fn drop_privileges(session: &Session) -> Result<(), Error> {
     if session.options.password_file.is_some() {
         session.credentials(LoginAs::Caller)?;
     }
-    become_service_user(&session.layout, || session.paths())
+    become_service_user(session)
 }
 
 /// Switches from root to the service user for a read-only command, without changing any file's owner.
@@ -55,24 +56,23 @@ fn user_error(errno: nix::Error) -> Error {
 ///
 /// # Errors
 /// [`Error::File`] if the files cannot be chowned, [`Error::Refused`] if the switch fails.
-fn become_service_user(
-    layout: &Layout,
-    paths: impl FnOnce() -> Result<WorkingCopyPaths, Error>,
-) -> Result<(), Error> {
+fn become_service_user(session: &mut Session) -> Result<(), Error> {
+    let layout = &session.layout;
     if !geteuid().is_root() || layout.root() != Path::new("/") {
         return Ok(());
     }
     reject_foreign_link(&layout.working_copy())?;
     let Some(user) = User::from_name(SERVICE).map_err(user_error)? else { return Ok(()) };
     let etc = layout.etc();
-    let paths = paths()?;
+    let paths = session.paths()?;
     let environment = layout.environment();
     fs::create_dir_all(&etc).map_err(Error::file(&etc))?;
     reserve_for_root(&environment).map_err(Error::file(&environment))?;
     grant_directory_access(&etc, &user).map_err(Error::file(&etc))?;
-    // `eccfg bootstrap` replaces this file, and every pull reads it.
-    let boot = layout.cluster_boot();
-    let mut trees = vec![layout.eccfg(), boot, layout.working_copy()];
+    if only_root_can_replace(&etc).map_err(Error::file(&etc))? {
+        session.new_cluster_boot = share_cluster_boot(layout, &user);
+    }
+    let mut trees = vec![layout.eccfg(), layout.working_copy()];
     // The service user can point a link anywhere, and `--wc` can name any directory, so neither justifies a chown.
     if !trees.contains(&paths.tree) && is_working_copy_of(&paths, &user) {
         trees.push(paths.tree);
@@ -84,6 +84,21 @@ fn become_service_user(
         }
     }
     files::become_user(&user).map_err(user_error)
+}
+
+/// Lets both root and the user edit cluster.boot. If it is missing, returns the file that can become it.
+fn share_cluster_boot(layout: &Layout, user: &User) -> Option<NewSharedFile> {
+    let boot = layout.cluster_boot();
+    match files::if_present(shared_file::share(&boot, user)) {
+        Ok(Some(())) => None,
+        // If this fails, the user creates the file, and root's next command shares it.
+        Ok(None) => NewSharedFile::create(&layout.etc(), user).ok(),
+        Err(error) => {
+            let message = Message::new(format!("cannot set the owner of {}", boot.display()));
+            log_warning(message.because(&error));
+            None
+        }
+    }
 }
 
 /// Whether eccfg has created this working copy as `user`.

@@ -10,7 +10,7 @@ change() { # FILE TEXT
     commit "$clone" "$1" "$2" 2>/dev/null
 }
 foreign_files() { # lists the node's files that ecuser does not own
-    sh_in_host "cd $etc && find conf .eccfg cluster.boot ! -user ecuser"
+    sh_in_host "cd $etc && find conf .eccfg ! -user ecuser"
 }
 who() { # PATH
     in_host stat --format '%U:%G %a' "$1"
@@ -51,6 +51,7 @@ check_equal "root:ecuser 1775" "$(who $etc)" "ecuser can swap its own files in e
 check_output '^A    /opt/msys/ecelerity/etc/conf/default/ecelerity.conf$' "root bootstraps from the local server without a prompt" \
     eccfg bootstrap
 check_equal "" "$(foreign_files)" "ecuser owns the entire working copy"
+check_equal "root:ecuser 660" "$(who $etc/cluster.boot)" "both root and ecuser can edit cluster.boot"
 check_output '^autoupdate=true$' "cluster.boot keeps its lines" in_host cat $etc/cluster.boot
 check_equal "root:root 755" "$(who $etc/sample-configs)" "root still owns the package's files"
 check_equal "" "$(received_commands)" "the mail server is not reloaded"

@@ -148,10 +148,9 @@ fn write_cluster_boot(
     subcluster: &str,
     node_name: Option<&str>,
 ) -> Result<(), Error> {
-    let file = session.layout.cluster_boot();
-    cluster_boot_file::set(&file, "cluster_name", subcluster)?;
+    cluster_boot_file::set(session, "cluster_name", subcluster)?;
     if let Some(name) = node_name {
-        cluster_boot_file::set(&file, "node_name", name)?;
+        cluster_boot_file::set(session, "node_name", name)?;
     }
     Ok(())
 }

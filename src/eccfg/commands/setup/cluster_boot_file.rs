@@ -1,21 +1,34 @@
 //! Writes the subcluster and node names to cluster.boot.
 
 use std::fs;
+use std::io;
 use std::path::Path;
 
-use ecconfigd_base::files::if_present;
+use ecconfigd_base::files::{if_present, replace};
 
 use crate::Error;
+use crate::login::shared_file;
+use crate::session::Session;
 
 /// Sets a key such as `cluster_name`, creating the file if necessary. All other lines are preserved.
-pub fn set(file: &Path, key: &str, value: &str) -> Result<(), Error> {
+pub fn set(session: &Session, key: &str, value: &str) -> Result<(), Error> {
+    let file = &session.layout.cluster_boot();
     let before = if_present(fs::read_to_string(file)).map_err(Error::file(file))?;
-    let before = before.unwrap_or_default();
-    let after = with_key(&before, key, value);
-    if after == before {
-        Ok(())
-    } else {
-        ecconfigd_base::files::replace(file, &after, 0o644, None).map_err(Error::file(file))
+    let after = with_key(before.as_deref().unwrap_or_default(), key, value);
+    let written = match (before, &session.new_cluster_boot) {
+        (Some(before), _) if before == after => Ok(()),
+        (None, Some(new)) => new.publish(file, &after),
+        _ => write(file, &after),
+    };
+    written.map_err(Error::file(file))
+}
+
+fn write(file: &Path, text: &str) -> io::Result<()> {
+    match replace(file, text, 0o644, None) {
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied && file.exists() => {
+            shared_file::overwrite(file, text)
+        }
+        replaced => replaced,
     }
 }
 

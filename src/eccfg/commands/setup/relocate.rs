@@ -51,7 +51,7 @@ pub fn run(
     working_copy.set_server(&lock, &format!("https://{server}"))?;
     if session.cluster_boot()?.is_some_and(|boot| boot.repo != [RepoSource::Auto]) {
         let file = session.layout.cluster_boot();
-        cluster_boot_file::set(&file, "repo", "auto")?;
+        cluster_boot_file::set(session, "repo", "auto")?;
         changed.mark();
         session.output.info(format_args!(
             "Replaced the list of servers in {} with repo=auto.",

@@ -212,12 +212,11 @@ fn update_cluster_boot(
     server: Address,
 ) -> Result<(), Error> {
     let Some(boot) = session.cluster_boot()? else { return Ok(()) };
-    let file = session.layout.cluster_boot();
     if let Some(name) = &options.enrollment.node_name {
-        cluster_boot_file::set(&file, "node_name", name)?;
+        cluster_boot_file::set(session, "node_name", name)?;
     }
     if !boot.repo.contains(&RepoSource::Auto) && !boot.repo.contains(&RepoSource::Server(server)) {
-        cluster_boot_file::set(&file, "repo", "auto")?;
+        cluster_boot_file::set(session, "repo", "auto")?;
         session.output.info("Set repo=auto in cluster.boot, because it did not list this server.");
     }
     Ok(())
