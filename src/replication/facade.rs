@@ -348,7 +348,7 @@ impl Log {
 
     /// Whether this server stores all data and votes, but serves no clients.
     pub fn is_witness(&self) -> bool {
-        self.config.is_witness
+        self.member.leadership.is_witness
     }
 
     /// Whether this server has been admitted to a cluster but has not received any of its state.

@@ -101,6 +101,9 @@ impl Member {
         let raft = Raft::new(id, config.into(), network, log, machine.clone()).await;
         let raft = raft.map_err(io::Error::other)?;
         membership.access.set_metrics(raft.metrics());
+        // A witness that was recovered as a standalone server is the only one that can admit members, and tell the
+        // nodes about them. So it serves clients until it is restarted in a cluster.
+        let is_witness = is_witness && crate::is_clustered(&log_config.layout);
         let leadership = Leadership { is_witness, is_read_replica, ..Leadership::default() };
         if may_elect && is_only_voter(&raft, id).await? {
             // The only voter elects itself at once, because no other leader's lease has to expire first.

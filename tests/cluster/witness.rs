@@ -66,3 +66,18 @@ fn list_with_only_the_witness_can_be_corrected() {
     machines.list(&[0, 1, 2]);
     machines.wait_for_members(0..3);
 }
+
+#[test]
+fn recovered_witness_serves_clients_until_it_is_restarted_in_a_cluster() {
+    let mut machines = Machines::cluster(2);
+    (0..2).for_each(|number| machines.kill(number));
+    succeeds(machines.ecconfigd(0, &["recover", "--force-new-cluster"]));
+    machines.start_with(0, &["--witness"]);
+    machines.start(1);
+    machines.join(1);
+    machines.wait_for_members([0, 1]);
+    assert_eq!(machines.curl(0, "/config/").send().status, 200);
+    machines.stop(0);
+    machines.start_with(0, &["--witness"]);
+    assert!(machines.curl(0, "/config/").send().text().contains("is a witness"));
+}

@@ -63,9 +63,9 @@ fn start_and_run(
     state_directory::guard(&layout)?;
     let OpenedState { mut lock, certificate, store, runtime, port, log } = OpenedState::open(args)?;
     first_start::create_repositories(&store, &log)?;
-    if args.witness && !log.is_member() {
+    if args.witness && !log.is_witness() {
         tracing::warn!(
-            "--witness is set, but this server is not a cluster member yet; run `eccfg join HOST`, then \
+            "--witness is set, but this server is standalone and serves clients; once it is a cluster member, run \
              `systemctl restart ecconfigd`"
         );
     }
