@@ -153,6 +153,17 @@ fn restart_is_reported_until_the_mail_server_has_restarted() {
 }
 
 #[test]
+fn new_node_directory_needs_no_restart_of_another_mail_server() {
+    let server = Server::start();
+    Machine::of(&server).ok("subcluster create --no-templates postfix");
+    let machine = Machine::new(&server);
+    machine.bootstrap("--node-name mta1 --clustername postfix");
+    server.git().clone_of("postfix").push_file("mta1/postfix/main.cf", "biff = no\n");
+    machine.ok("pull");
+    assert_eq!(machine.node_states("nodes postfix"), ["ok"]);
+}
+
+#[test]
 fn options_of_other_nodes_are_not_reported() {
     let (_server, clone, machine) = site();
     clone.push_file("mta2/ecelerity.conf", "SpoolBase = \"/mta2\"\n");

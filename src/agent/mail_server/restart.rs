@@ -5,6 +5,7 @@ use ecconfigd_base::print::printable;
 use ecconfigd_base::time::timed;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::answers::Product;
+use ecconfigd_momentum::assumptions::CONSOLE_PROGRAM;
 use ecconfigd_validation::{RestartNeeded, counted};
 use ecconfigd_worktree::{WorkingCopy, WorkingCopyPaths};
 use git2::Oid;
@@ -12,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::console::known_product;
 use super::reload::reload_command;
+use super::shell::has_program;
 use crate::node::changed_options::may_need_restart;
 use crate::node::moment::{Moment, was_started_after};
 use crate::node::profile::own_profile;
@@ -151,6 +153,16 @@ pub fn pending_restart(paths: &WorkingCopyPaths, state: &AgentState) -> Option<S
     Some(PendingRestart::read(paths)?.reasons().join(", "))
 }
 
+/// Whether Momentum is installed on this node, or the new files configure it.
+fn uses_momentum(
+    context: Context<'_>,
+    working_copy: &WorkingCopy,
+    change: &FileChange,
+) -> Result<bool, Error> {
+    Ok(has_program(context, CONSOLE_PROGRAM)
+        || CommittedFiles::at(working_copy, &change.after)?.has_main_file(&own_profile(context)?))
+}
+
 impl PendingRestart {
     /// The stored record, unless the mail server has been restarted since.
     fn read(paths: &WorkingCopyPaths) -> Option<Self> {
@@ -176,6 +188,10 @@ impl PendingRestart {
         }
         let has_options = may_need_restart(working_copy, &change.before, &change.after)?;
         if !has_options && change.new_directory.is_none() {
+            return Ok(None);
+        }
+        // These rules are Momentum's, and only its start clears the record.
+        if !uses_momentum(context, working_copy, change)? {
             return Ok(None);
         }
 

@@ -4,10 +4,11 @@ use std::cell::RefCell;
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 
 use ecconfigd_api::SmtpListener;
-use ecconfigd_evaluate::NodeProfile;
+use ecconfigd_evaluate::{MANAGER_MAIN_FILE, NodeProfile};
 use ecconfigd_momentum::answers::Product;
 use ecconfigd_validation::{
     FileAnalysis, Files, Format, RestartNeeded, Site, analyze, restarts_of, smtp_listeners,
@@ -40,6 +41,13 @@ impl<'a> CommittedFiles<'a> {
             }
         }
         Ok(Self { working_copy, commits, files })
+    }
+
+    /// Whether any directory has the main file of this node's mail server, or of the cluster manager.
+    pub fn has_main_file(&self, node: &NodeProfile) -> bool {
+        let names =
+            [node.main_file.as_str(), MANAGER_MAIN_FILE].map(|path| Path::new(path).file_name());
+        self.files.keys().any(|path| names.contains(&Path::new(path).file_name()))
     }
 
     /// The node's ESMTP listeners.
