@@ -127,6 +127,8 @@ check "the mirror is set up" at cm1 sh_in_host "set -e
 check "its service succeeds" at cm1 in_host systemctl start ecconfigd-mirror.service
 check "the mirror has the newest revision" at cm1 in_host \
     cmp /var/ecconfigd/repo/global/refs/heads/boot /srv/mirror/global.git/refs/heads/boot
+check "install.md: git gc, with a strict umask" at cm1 sh_in_host "umask 027; $(grep '^[^`]* gc$' ../../docs/install.md)"
+check_equal "" "$(at cm1 in_host find /var/ecconfigd/repo ! -user ecuser)" "the server still owns its repositories"
 
 hint() { # PATTERN: prints the matching command of the last error
     grep '^fatal: ' "$WORK/stopped" | grep -o '`[^`]*`' | tr -d '`' | grep -e "$1"
