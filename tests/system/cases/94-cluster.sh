@@ -39,6 +39,7 @@ for host in cm1 cm2 cm3; do
 done
 check "cm1: the administrator's password" at cm1 set_password admin "$secret"
 check "cm1: list the members" at cm1 block 2 "$secret" "$secret"
+check "cm1: it is also a node" at cm1 become_node
 fill_in_fingerprint 3 "$(at cm1 fingerprint)"
 in_umask=0077
 for host in cm2 cm3; do
@@ -73,6 +74,9 @@ for host in cm1 cm2 cm3; do
     check_within 10 "$host accepts the password" at "$host" logs_in ecuser 'of all of them'
 done
 
+for host in cm2 cm3; do
+    check "$host: it is also a node" at "$host" become_node cm1
+done
 # eccfg has not run on cm1 since the others joined.
 at cm1 in_host systemctl stop ecconfigd.socket ecconfigd.service
 for host in cm1 cm2 cm3; do

@@ -74,6 +74,11 @@ read_continuously() {
 }
 
 three_members
+check_equal "[]" "$(at cm1 curl_as admin "$server/nodes")" "the guide creates no node that a rollout would wait for"
+check "cm1: it is also a node" at cm1 become_node
+for host in cm2 cm3; do
+    check "$host: it is also a node" at "$host" become_node cm1
+done
 check "an account for the background reader" at cm1 set_password probe "$secret" --role reader
 nodes_secret=$(at cm1 sh_in_host "sed -n 's/^ecuser //p' /var/ecconfigd/initial-passwords")
 check "cm1 is a node" at cm1 sh_in_host \

@@ -53,7 +53,7 @@ for host in mta1 mta2; do
     check "$host: reconnect" at "$host" block 5
 done
 check_nodes_have saved "it has the restored revision"
-check "cm4: check the site" at cm4 block 6 "$secret" "$secret" "$secret" "$secret"
+check "cm4: check the site" at cm4 block 6 "$secret"
 
 for host in cm4 cm5 cm6 mta1 mta2; do
     at "$host" host_reboot

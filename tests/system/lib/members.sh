@@ -29,6 +29,9 @@ set_password() { # ACCOUNT PASSWORD [OPTIONS…]
     shift 2
     in_host "$ecconfigd" passwd --create "$@" "$account" <<<"$word"
 }
+become_node() { # [SERVER]
+    in_host env ECCFG_PASSWORD="$secret" /opt/msys/ecelerity/bin/eccfg bootstrap --username admin "$@"
+}
 members_are() { # HEALTHY-COUNT VOTER-COUNT, as seen from this host
     in_host "$ecconfigd" members >"$WORK/members" &&
         [ "$(awk '$4 == "ok"' "$WORK/members" | wc -l)" -eq "$1" ] &&
