@@ -145,6 +145,19 @@ ip -n mta1 link set eth0 down
 check "a node without a server stops the role" stops 'cannot connect' --limit mta1
 ip -n mta1 link set eth0 up
 
+upgrade=(--limit ecconfigd_servers --extra-vars "ecconfigd_deb=$(package_of_version 99.0) ecconfigd_verify_signature=false")
+before=$(at cm3 unit MainPID)
+at cm2 sh_in_host 'echo ECCONFIGD_ARGS=--invalid >/opt/msys/ecelerity/etc/environment'
+check_code 2 "a member that does not come back stops an upgrade" \
+    play upgrade "${upgrade[@]}" --extra-vars ecconfigd_upgrade_timeout=10
+check_output '99.0' "that member was upgraded" at cm2 in_host dpkg-query --show ecconfigd
+check_equal "$before" "$(at cm3 unit MainPID)" "the next one keeps running"
+at cm2 sh_in_host ': >/opt/msys/ecelerity/etc/environment; systemctl reset-failed; systemctl start ecconfigd'
+for host in cm1 cm2; do
+    check "$host: downgrade" at "$host" dpkg_install "$(package)"
+done
+check_within 30 "all members are healthy again" at cm1 members_are 3 3
+
 at cm1 erase
 check "a reinstalled first server stops the role" stops 'cm1: no data'
 check "also in a run for one node" stops 'cm1: no data' --limit mta1

@@ -1,5 +1,7 @@
 """Decides from the results of the module ecconfigd_state whether the role may proceed."""
 
+import json
+
 
 def keys(members):
     return [member["key"] for member in members]
@@ -68,6 +70,13 @@ def problem(servers, primary_host, primary_address, play_hosts):
     return []
 
 
+def is_healthy(output, key):
+    """Whether the output of `ecconfigd members` shows that the member with this key responds and is not impaired."""
+    members = json.loads(output or "{}").get("members", [])
+    status = {member["key"]: member["standing"] for member in members}.get(key)
+    return bool(status) and not status.get("impairment")
+
+
 class FilterModule:
     def filters(self):
-        return {"ecconfigd_problem": problem}
+        return {"ecconfigd_problem": problem, "ecconfigd_is_healthy": is_healthy}

@@ -27,21 +27,16 @@
     mode: "0644"
   register: ecconfigd_copied
 
-# An upgrade restarts the server, and a cluster must keep its majority.
-- name: Install the .deb
-  ansible.builtin.apt:
-    deb: /var/cache/ecconfigd.deb
-  throttle: 1
-  register: ecconfigd_apt
-  when: ansible_facts.pkg_mgr == 'apt' and ecconfigd_is_copied
+# An upgrade restarts the server, and a cluster must keep its majority. All hosts wait for each member's turn.
+- name: Upgrade one member at a time
+  ansible.builtin.include_tasks: upgrade.yml
+  loop: "{{ ecconfigd_states.results | selectattr('members') | map(attribute='item') | select('in', ansible_play_batch) | list }}"
+  loop_control:
+    loop_var: ecconfigd_member
+  when: not ansible_check_mode
 
-- name: Install the .rpm
-  ansible.builtin.yum:
-    name: /var/cache/ecconfigd.rpm
-    disable_gpg_check: "{{ not ecconfigd_must_verify }}"
-  throttle: 1
-  register: ecconfigd_yum
-  when: ansible_facts.pkg_mgr != 'apt' and ecconfigd_is_copied
+- name: Install the package on the other hosts
+  ansible.builtin.import_tasks: install.yml
 
 - name: Predict the installation
   ansible.builtin.debug:

@@ -18,3 +18,5 @@ ecconfigd_must_verify: "{{ ecconfigd_verify_signature | string | lower not in ['
 # With --check, the package and its units may be missing.
 ecconfigd_is_copied: "{{ not (ansible_check_mode and ecconfigd_copied is changed) }}"
 ecconfigd_is_installed: "{{ not (ansible_check_mode and [ecconfigd_copied, ecconfigd_apt, ecconfigd_yum] | select('changed') | list) }}"
+# In seconds.
+ecconfigd_upgrade_timeout: 120
