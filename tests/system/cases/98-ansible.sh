@@ -145,6 +145,19 @@ ip -n mta1 link set eth0 down
 check "a node without a server stops the role" stops 'cannot connect' --limit mta1
 ip -n mta1 link set eth0 up
 
+printf '%s\n' '[ecconfigd_nodes]' cm2 cm3 >"$WORK/namesakes"
+set_name() { # NAME
+    sh_in_host "echo node_name=$1 >/opt/msys/ecelerity/etc/cluster.boot"
+}
+at cm3 set_name MTA1
+check "a name that is in use stops the role" stops 'another node is named MTA1' --inventory "$WORK/namesakes" --limit cm3
+check "the hint for a reinstalled node works" at cm1 as_admin "$(hint revoke | uniq)"
+at mta1 sh_in_host 'systemctl stop eccfg-watch && cd /opt/msys/ecelerity/etc && rm -r conf .eccfg cluster.boot'
+check "the role adds it again" play repair --limit mta1
+for host in cm2 cm3; do at "$host" set_name mta2; done
+check "so do two new nodes with one name" stops 'another node is named mta2' --inventory "$WORK/namesakes" --limit cm2,cm3
+for host in cm2 cm3; do at "$host" in_host rm /opt/msys/ecelerity/etc/cluster.boot; done
+
 upgrade=(--limit ecconfigd_servers --extra-vars "ecconfigd_deb=$(package_of_version 99.0) ecconfigd_verify_signature=false")
 before=$(at cm3 unit MainPID)
 at cm2 sh_in_host 'echo ECCONFIGD_ARGS=--invalid >/opt/msys/ecelerity/etc/environment'

@@ -3,6 +3,18 @@
     path: /opt/msys/ecelerity/etc/conf/.git
   register: ecconfigd_working_copy
 
+- name: Read the node's name from cluster.boot
+  ansible.builtin.command:
+    argv: [sed, -n, 's/^\s*node_name\s*=//p', /opt/msys/ecelerity/etc/cluster.boot]
+  register: ecconfigd_configured_name
+  check_mode: false
+  failed_when: false
+  changed_when: false
+
+- name: Determine the node's name
+  ansible.builtin.set_fact:
+    ecconfigd_node: "{{ (ecconfigd_configured_name.stdout_lines or ['']) | last | trim or ansible_facts.hostname }}"
+
 - name: Predict the bootstrap
   ansible.builtin.debug:
     msg: Would add {{ inventory_hostname }} to subcluster {{ ecconfigd_subcluster }}.
@@ -12,6 +24,32 @@
 - name: Add the node
   when: not ecconfigd_working_copy.stat.exists and not ansible_check_mode
   block:
+    - name: List the nodes that have a key
+      ansible.builtin.command:
+        cmd: "{{ ecconfigd_as_admin }} nodes keys --server localhost --format json"
+        stdin: "{{ ecconfigd_admin_password }}"
+      delegate_to: "{{ ecconfigd_primary }}"
+      throttle: 1
+      no_log: true
+      register: ecconfigd_node_keys
+      # The exit code is also 1 if a node has no key.
+      failed_when: not ecconfigd_node_keys.stdout.startswith('[')
+      changed_when: false
+
+    # The bootstrap would revoke the other node's key.
+    - name: Stop if another node has the same name
+      ansible.builtin.fail:
+        msg:
+          - "error: cannot add {{ inventory_hostname }}, because another node is named {{ ecconfigd_node }}"
+          - "hint: to choose another name, set node_name and cluster_name in its /opt/msys/ecelerity/etc/cluster.boot"
+          - "hint: if it replaces that node, run `{{ ecconfigd_eccfg }} --username admin nodes revoke {{ ecconfigd_node }}` on {{ ecconfigd_primary }}"
+      vars:
+        registered: "{{ ecconfigd_node_keys.stdout | from_json | selectattr('registered') | map(attribute='node') | list }}"
+        in_play: >-
+          {{ ansible_play_hosts_all | difference([inventory_hostname]) | map('extract', hostvars, 'ecconfigd_node')
+          | select('defined') | list }}
+      when: ecconfigd_node | lower in (registered + in_play) | map('lower')
+
     - name: Create its subcluster
       ansible.builtin.command:
         cmd: >-
@@ -27,7 +65,7 @@
     - name: Create a token for the node
       ansible.builtin.command: >-
         {{ ecconfigd_program }} token --format json --expires 10m
-        --node {{ ansible_facts.hostname }} --subcluster {{ ecconfigd_subcluster }}
+        --node {{ ecconfigd_node | quote }} --subcluster {{ ecconfigd_subcluster }}
       delegate_to: "{{ ecconfigd_primary }}"
       throttle: 1
       no_log: true
@@ -38,7 +76,7 @@
       ansible.builtin.command:
         cmd: >-
           {{ ecconfigd_eccfg }} bootstrap --if-missing --format json --token -
-          --node-name {{ ansible_facts.hostname }} --clustername {{ ecconfigd_subcluster }}
+          --node-name {{ ecconfigd_node | quote }} --clustername {{ ecconfigd_subcluster }}
           --fingerprint {{ ecconfigd_primary_state.key }} {{ ecconfigd_primary_address }}
         stdin: "{{ (ecconfigd_token.stdout | from_json).token }}"
       no_log: true
