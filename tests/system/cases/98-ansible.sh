@@ -144,6 +144,7 @@ as_admin() { # COMMAND
 ip -n mta1 link set eth0 down
 check "a node without a server stops the role" stops 'cannot connect' --limit mta1
 ip -n mta1 link set eth0 up
+check "a node in another subcluster stops the role" stops 'subcluster west, not east' --limit mta1 --extra-vars ecconfigd_subcluster=east
 
 printf '%s\n' '[ecconfigd_nodes]' cm2 cm3 >"$WORK/namesakes"
 set_name() { # NAME

@@ -93,6 +93,26 @@
   check_mode: false
   changed_when: false
 
+- name: Check the node's subcluster
+  when: ecconfigd_working_copy.stat.exists and ecconfigd_is_installed
+  block:
+    - name: Read it from the working copy
+      ansible.builtin.command: "{{ ecconfigd_eccfg }} info --format json"
+      register: ecconfigd_info
+      check_mode: false
+      changed_when: false
+
+    # A move replaces the mail server's whole configuration, which a forgotten variable must not cause.
+    - name: Stop if it differs from the inventory
+      ansible.builtin.fail:
+        msg:
+          - "error: {{ inventory_hostname }} is in subcluster {{ actual }}, not {{ ecconfigd_subcluster }}"
+          - "hint: to keep it there, set `ecconfigd_subcluster: {{ actual }}` in the inventory"
+          - "hint: to move it, see `{{ ecconfigd_eccfg }} help bootstrap`"
+      vars:
+        actual: "{{ (ecconfigd_info.stdout | from_json).subcluster }}"
+      when: actual != ecconfigd_subcluster | string
+
 - name: Keep the node up to date
   ansible.builtin.systemd:
     name: "{{ item }}"
