@@ -35,16 +35,11 @@ impl Node {
         command
     }
 
-    fn set_servers(&self, machines: &Machines, numbers: &[usize]) {
-        let address = |&number: &usize| machines.all[number].running().address.to_string();
-        let servers = Vec::from_iter(numbers.iter().map(address)).join(",");
-        let boot = format!("cluster_name=default\nnode_name=mta1\nrepo={servers}\n");
-        std::fs::write(self.0.path().join("opt/msys/ecelerity/etc/cluster.boot"), boot).unwrap();
-    }
-
     /// Whether this member authenticates the node by its key.
     fn is_known(&self, machines: &Machines, number: usize) -> bool {
-        self.set_servers(machines, &[number]);
+        let server = machines.all[number].running().address;
+        let boot = format!("cluster_name=default\nnode_name=mta1\nrepo={server}\n");
+        std::fs::write(self.0.path().join("opt/msys/ecelerity/etc/cluster.boot"), boot).unwrap();
         let pulled = self.eccfg(&["pull", "--auto"]).output().unwrap();
         let output = String::from_utf8_lossy(&pulled.stderr).into_owned();
         assert!(pulled.status.success() || pulled.status.code() == Some(3), "{output}");
@@ -56,7 +51,6 @@ impl Node {
 fn key_registration_revocation_and_replacement_take_effect_on_all_members() {
     let mut machines = Machines::cluster(3);
     let node = Node::bootstrap(&machines, 0);
-    node.set_servers(&machines, &[0, 1, 2]);
     for number in 1..3 {
         let server = machines.all[number].running();
         let apache = server.certificate().parent().unwrap().to_owned();

@@ -16,9 +16,9 @@ fn failure_responses() -> [Vec<u8>; 2] {
 fn machine(server: &Server, unhealthy: &FakeServer) -> Machine {
     let machine = Machine::of(server);
     machine.store_password(server);
+    machine.ok(&format!("trust --fingerprint {} {}", unhealthy.certificate, unhealthy.address));
     let boot = format!("cluster_name=default\nrepo={},{}\n", unhealthy.address, server.address);
     machine.write_etc("cluster.boot", &boot);
-    machine.ok(&format!("trust --fingerprint {} {}", unhealthy.certificate, unhealthy.address));
     machine
 }
 
@@ -68,9 +68,9 @@ fn errors_from_all_servers_are_reported() {
     let one = FakeServer::responding_with(witness);
     let two = FakeServer::responding_with(unreadable);
     let machine = machine(&server, &one);
+    machine.ok(&format!("trust --fingerprint {} {}", two.certificate, two.address));
     let boot = format!("cluster_name=default\nrepo={},{}\n", one.address, two.address);
     machine.write_etc("cluster.boot", &boot);
-    machine.ok(&format!("trust --fingerprint {} {}", two.certificate, two.address));
     let printed = machine.fails(4, "pull");
     assert!(printed.contains("the request failed on every configuration server"), "{printed}");
     assert!(printed.contains("this server is a witness"), "{printed}");

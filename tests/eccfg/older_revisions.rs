@@ -92,7 +92,6 @@ fn server_with_an_unrelated_history_is_skipped() {
     let other = others.find(|other| first(other) != first(&right)).unwrap();
     let machine = Machine::of(&right);
     machine.store_password(&right);
-    set_servers(&machine, &[&other, &right]);
     machine.ok(&format!(
         "trust --fingerprint {} {}",
         Machine::new(&other).fingerprint,
@@ -102,6 +101,7 @@ fn server_with_an_unrelated_history_is_skipped() {
         let password = format!("{}\n", right.password(account));
         succeeds(other.ecconfigd(&["passwd", "--create", "--force", account], &password));
     }
+    set_servers(&machine, &[&other, &right]);
     right.git().clone_of("default").push_file("a.conf", "right\n");
     for pull in ["pull", "pull --auto"] {
         machine.ok(pull);

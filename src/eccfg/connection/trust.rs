@@ -8,7 +8,7 @@ use ecconfigd_base::message::Message;
 use ecconfigd_client as client;
 use ecconfigd_client::trust::{FINGERPRINT_COMMAND, KnownMembers, ServerVerification, TrustStore};
 use ecconfigd_client::{Credentials, PasswordSource, Remote, TrustError};
-use ecconfigd_momentum::Address;
+use ecconfigd_momentum::{Address, is_same_node};
 use ecconfigd_tls as tls;
 use rustls::ClientConfig;
 
@@ -38,7 +38,7 @@ pub fn trust_server(
     }
 }
 
-/// Like [`trust_server`], but also stops trusting every key that this server may have had before. One of them may have
+/// Like [`trust_server`], but also stops trusting every key that is no longer in use at its address. It may have
 /// been stolen, and pinned under another name of the server.
 pub fn replace_server_key(
     session: &Session,
@@ -50,21 +50,32 @@ pub fn replace_server_key(
     let server = server.with_default_port();
     let others = other_servers(session, &server)?;
     let Some(mut trust) = verify(session, &server, options, files)? else { return Ok(()) };
-    let mut removed = Vec::new();
+    let mut notices = Vec::new();
     if let TrustStore::Keys(pins) = &mut trust {
-        removed.extend(pins.extract_if(.., |pin| {
-            pin.address != server && !others.iter().any(|other| is_same_server(other, &pin.address))
-        }));
+        pins.retain(|pin| {
+            if pin.address == server {
+                return true;
+            }
+            let is_listed = others.iter().any(|other| is_same_server(other, &pin.address));
+            let only_pin = TrustStore::Keys(vec![pin.clone()]);
+            // An impostor may respond under the other form of the server's name.
+            let is_alias =
+                pin.address.port == server.port && is_same_node(&pin.address.host, &server.host);
+            // A listed server may just be down.
+            let is_in_use = !is_alias && is_trusted(&pin.address, &only_pin).unwrap_or(is_listed);
+            let action = if is_in_use { "Kept" } else { "Removed" };
+            notices.push(format!("{action} the key that was pinned for {}.", pin.address));
+            is_in_use
+        });
     }
     save_trust(session, &trust, changed)?;
-    for pin in removed {
-        session.output.info(format_args!("Removed the key that was pinned for {}.", pin.address));
+    for notice in notices {
+        session.output.info(notice);
     }
     Ok(())
 }
 
-/// The addresses that are not just other names of `server`, because `repo=` lists them next to it. The network cannot
-/// show that, because an impostor may control it.
+/// The addresses that are not just other names of `server`, because `repo=` lists them next to it.
 fn other_servers(session: &Session, server: &Address) -> Result<Vec<Address>, Error> {
     let origin = session.working_copy_for_names().ok().and_then(|own| own.origin().ok());
     let listed = addresses(session.cluster_boot()?.as_ref(), origin.as_ref(), Learned::default());

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::fixture::Server;
+use crate::fixture::{Options, Server};
 use crate::machine::Machine;
 
 #[test]
@@ -21,8 +21,8 @@ fn unknown_key_is_rejected_until_it_is_trusted() {
         machine.fails(5, &format!("trust --fingerprint {} {}", machine.fingerprint, moved.server));
     assert!(wrong.contains(&moved.fingerprint), "{wrong}");
     let stdout = machine.ok(&format!("trust --fingerprint {} {}", moved.fingerprint, moved.server));
-    let removed = format!("Removed the key that was pinned for {}.", machine.server);
-    assert_eq!(stdout, format!("{removed}\nThis node now trusts {}.\n", moved.server));
+    let kept = format!("Kept the key that was pinned for {}.", machine.server);
+    assert_eq!(stdout, format!("{kept}\nThis node now trusts {}.\n", moved.server));
     let mut pull = machine.eccfg(&["pull", "--allow-older"]);
     let output = pull.env("ECCFG_PASSWORD", &moved.password).output().unwrap();
     assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
@@ -30,15 +30,24 @@ fn unknown_key_is_rejected_until_it_is_trusted() {
 
 #[test]
 fn key_that_was_pinned_under_another_name_is_replaced() {
-    let stolen = Server::start();
-    let replacement = Server::start();
-    let new = Machine::new(&replacement);
-    for repo in ["auto".to_owned(), stolen.address.to_string()] {
-        let machine = Machine::of(&stolen);
-        machine.write_etc("cluster.boot", &format!("cluster_name=default\nrepo={repo}\n"));
-        machine.ok(&format!("trust --fingerprint {} {}", new.fingerprint, new.server));
-        machine.fails(5, "pull");
-    }
+    let mut stolen = Server::start();
+    let machine = Machine::of(&stolen);
+    let address = stolen.address;
+    let same_address = || Options {
+        arguments: vec!["--listen".into(), address.to_string()],
+        ..Options::default()
+    };
+    stolen.kill();
+    let mut replacement = Server::with(same_address());
+    let fingerprint = Machine::new(&replacement).fingerprint;
+
+    let printed =
+        machine.ok(&format!("trust --fingerprint {fingerprint} localhost:{}", address.port()));
+
+    assert!(printed.starts_with("Removed the key"), "{printed}");
+    replacement.kill();
+    let _impostor = stolen.start_again(same_address());
+    machine.fails(5, "pull");
 }
 
 #[test]

@@ -33,10 +33,10 @@ class Node:
         first, *others = [
             ("--fingerprint", m.fingerprint(), f"{hosts.client_address(m.number)}:{PORT}") for m in members]
         self.admin("bootstrap", "--clustername", subcluster, "--node-name", self.name, *first)
-        with open(self.etc / "cluster.boot", "a") as boot:
-            print("repo=" + ",".join(address for *_, address in [first, *others]), file=boot)
         for other in others:
             self.admin("trust", *other)
+        with open(self.etc / "cluster.boot", "a") as boot:
+            print("repo=" + ",".join(address for *_, address in [first, *others]), file=boot)
         (self.root / "active").write_text(self.file.read_text() + "\n")
         (self.root / "reloads").write_text(f"0 {self.file.read_text()}\n")
 
