@@ -58,10 +58,10 @@ impl Admissions {
         self.0.insert(name, Admission { key, id, parent: None });
     }
 
-    /// Revokes the unused admissions whose parent has ended.
-    pub(crate) fn revoke_orphans(&mut self, is_intact: impl Fn(Credential) -> bool) {
+    /// Revokes the unused admissions whose parent could no longer create them.
+    pub(crate) fn revoke_orphans(&mut self, may_admit: impl Fn(Credential) -> bool) {
         for (name, admission) in self.clone().admitted() {
-            if !admission.parent.clone().is_none_or(&is_intact) {
+            if !admission.parent.clone().is_none_or(&may_admit) {
                 self.admit(name.clone(), String::new());
             }
         }
@@ -105,7 +105,7 @@ impl Admissions {
 
 #[cfg(test)]
 mod tests {
-    use ecconfigd_accounts::{AccountChange, AccountEdit};
+    use ecconfigd_accounts::{AccountChange, AccountEdit, Role};
 
     use super::*;
     use crate::Command;
@@ -157,15 +157,20 @@ mod tests {
 
     #[test]
     fn unused_admission_ends_with_its_account() {
-        let mut state = with_accounts(&["postmaster", "netops"]);
+        let mut state = with_accounts(&["postmaster", "netops", "delivery"]);
         state.raise_format(PARENT_FORMAT);
-        for (name, account) in [("m1", "netops"), ("m2", "netops"), ("m3", "postmaster")] {
+        for (name, account) in
+            [("m1", "netops"), ("m2", "netops"), ("m3", "postmaster"), ("m4", "delivery")]
+        {
             let sender = password(&state, account);
             let admit = Command::AdmitMember { name: name.into(), key: format!("key of {name}") };
             send(&mut state, &sender, admit, 0).unwrap();
         }
         state.admissions.announced("key of m1", 1);
 
+        let mut demoted = state.accounts.get("delivery").cloned().unwrap();
+        demoted.rights.role = Role::Reader;
+        state.accounts.insert("delivery".into(), demoted);
         let removal = AccountChange {
             name: "netops".into(),
             from: state.accounts.get("netops").cloned(),

@@ -185,7 +185,9 @@ impl State {
             }
         }
         self.join_tokens.0.retain_keys(|hash| is_intact(Credential::JoinToken(hash.to_owned())));
-        self.admissions.revoke_orphans(is_intact);
+        self.admissions.revoke_orphans(|parent| {
+            before.rights_of(&parent, BEFORE_ANY_EXPIRY) == Some(Rights::ALL)
+        });
     }
 }
 
