@@ -174,6 +174,11 @@ fn listed_member_can_be_removed_by_command() {
     let mut machines = Machines::cluster(3);
     let output = fails(machines.ecconfigd(0, &["members", "remove", "m7"]));
     assert!(output.contains("server m7 has not been admitted to this cluster"), "{output}");
+    let member = machines.members().into_iter().find(|member| member["name"] == "m2").unwrap();
+    succeeds(
+        machines.ecconfigd(1, &["members", "admit", "other", member["key"].as_str().unwrap()]),
+    );
+    assert_eq!(machines.curl(1, "/members").send().json()["admitted"][0]["name"], "other");
     let output = succeeds(machines.ecconfigd(1, &["members", "remove", "m2"]));
     assert!(output.contains("Removed m2 from the cluster"), "{output}");
     machines.wait_for_members([0, 1]);

@@ -111,9 +111,8 @@ pub async fn try_address(local: &Member, name: &str, address: &str) -> Result<()
 /// The servers that have been admitted but are not members.
 pub fn waiting(local: &Member) -> Vec<Admitted> {
     let state = local.machine.state.current();
-    let access = &local.membership.access;
     let waiting = state.admissions.admitted();
-    let waiting = waiting.filter(|(_, admission)| !access.is_in_membership(&admission.key));
+    let waiting = waiting.filter(|(name, admission)| !is_member_as(local, name, &admission.key));
     let admitted = waiting.map(|(name, admission)| Admitted {
         name: name.clone(),
         key: admission.key.clone(),
@@ -121,6 +120,11 @@ pub fn waiting(local: &Member) -> Vec<Admitted> {
         listed: local.machine.peers.addresses.listed(&admission.key),
     });
     admitted.collect()
+}
+
+/// Whether a member has both this name and this key.
+fn is_member_as(local: &Member, name: &str, key: &str) -> bool {
+    local.member_infos().any(|member| member.key == key && is_same_node(&member.name, name))
 }
 
 /// Revokes a server's admission, and waits until it has left the membership.
@@ -146,9 +150,19 @@ pub async fn revoke(local: &Member, submission: Submission, name: &str) -> Resul
     }
     let mut changed = local.machine.state.members_changed();
     let name = name.clone();
-    let command = Command::RemoveMember { name: name.clone() };
-    eviction::precheck(local, &command).await?;
-    submit(local, submission, command).await?;
+    let is_alias = local.membership.access.is_in_membership(&admission.key)
+        && !is_member_as(local, &name, &admission.key);
+    // A member can admit its own key under further names, and would return as one of those.
+    let same_key = state.admissions.admitted().filter(|(_, other)| other.key == admission.key);
+    let aliases = same_key.map(|(other, _)| other).filter(|other| !is_alias && **other != name);
+    for name in Vec::from_iter(aliases.chain([&name]).cloned()) {
+        let command = Command::RemoveMember { name };
+        eviction::precheck(local, &command).await?;
+        submit(local, submission.clone(), command).await?;
+    }
+    if is_alias {
+        return Ok(());
+    }
     // A leader that runs the previous version changes the membership only afterward.
     let removed = async {
         while local.membership.access.is_in_membership(&admission.key) {
