@@ -35,7 +35,9 @@ pub(crate) fn members(
         return Ok(ExitCode::SUCCESS);
     }
     let members = client(args).members()?;
-    let mut impairments = members.iter().filter_map(MemberStatus::impairment);
+    // A server that has been shut out hears from nobody else. If others respond, the impairment is one of theirs.
+    let is_alone = members.iter().filter(|member| member.own.is_some()).count() == 1;
+    let mut impairments = members.iter().filter(|_| is_alone).filter_map(MemberStatus::impairment);
     let is_removed =
         |reason: &Impairment| matches!(reason, Impairment::Removed | Impairment::UnknownKey);
     if format == OutputFormat::Text
