@@ -375,6 +375,13 @@ fn try_approve(
     let verb = if is_new { "approved" } else { "merged" };
     submission.intent = describe(verb, &review.record, Some(&review.facts.digest));
     if is_final {
+        // Replacing the author's pace is a promotion.
+        let requested = options.requested();
+        if requested.now || requested.plan.is_some() {
+            for part in &review.record.change.parts {
+                app.authorize(caller.actor(), Action::DirectRollout(&part.subcluster))?;
+            }
+        }
         let options =
             PushOptions { inherited: review.record.change.options.clone(), ..options.clone() };
         moves = commit(administrator, &review, &options, submission, &mut status)?;

@@ -3,7 +3,7 @@
 use ecconfigd_base::time::{format_utc, unix_now};
 use serde_json::json;
 
-use crate::fixture::{Server, succeeds};
+use crate::fixture::{Server, fails, succeeds};
 use crate::machine::Machine;
 use crate::scheduled::{SECOND, site};
 
@@ -102,4 +102,15 @@ fn repeated_request_with_another_option_is_another_proposal() {
         server.curl("/subclusters/default/commits").json("POST", request).json()["proposal"].clone()
     };
     assert_ne!(propose(&[]), propose(&[format!("retry={id}")]));
+}
+
+#[test]
+fn approver_needs_full_write_access_to_change_the_pace() {
+    let (server, node) = site("rollout { freeze = yes }\nwriters \"*\" { accounts = ( admin ) }");
+    propose_fix(&server, &[]);
+    for option in ["--now", "--waves 100%"] {
+        let printed = fails(node.run(&format!("approve fix {option} {SECOND}")));
+        assert!(printed.contains("may not advance rollouts"), "{printed}");
+    }
+    succeeds(node.run(&format!("approve fix {SECOND}")));
 }
