@@ -63,6 +63,17 @@ impl<'a> Actor<'a> {
         subcluster == GLOBAL || self.covers(subcluster)
     }
 
+    /// Checks a step that cannot be undone, for which a stolen token must not be enough.
+    ///
+    /// # Errors
+    /// [`PolicyRejection::PasswordRequired`].
+    pub fn check_irreversible(self, action: &'static str) -> Result<(), PolicyRejection> {
+        match self {
+            Self::ApiToken { .. } => Err(PolicyRejection::PasswordRequired { action }),
+            _ => Ok(()),
+        }
+    }
+
     /// Checks that the actor's limits allow a change to this subcluster.
     ///
     /// # Errors

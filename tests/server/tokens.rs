@@ -199,6 +199,9 @@ fn login_token_cannot_make_a_deletion_final() {
     let token = create(&server, json!({ "name": "laptop", "login": true }));
     let west = || bearer(&server, &token, "/subclusters/west");
     west().method("PUT").json();
+    let destruction =
+        bearer(&server, &token, "/subclusters/west/secret-keys/age1").method("DELETE");
+    assert_eq!(destruction.problem()["code"], "password-required");
     assert!(west().method("DELETE").status < 300);
 
     assert_eq!(west().method("PUT").problem()["code"], "password-required");

@@ -180,6 +180,7 @@ pub async fn destroy_key(
     name: String,
     recipient: String,
 ) -> Result<(), Error> {
+    caller.actor().check_irreversible("destroy a secret key")?;
     let subcluster = app.subcluster(caller, name).await?;
     let worker = app.clone();
     let sender = caller.clone();

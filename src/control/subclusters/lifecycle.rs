@@ -10,8 +10,8 @@ use ecconfigd_changes::{Findings, PreparedChange, active_settings, prepare};
 use ecconfigd_git::merge::revision::copy_message;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_policy::access::{Action, Actor};
-use ecconfigd_policy::{PolicyRejection, approval, authorize_deletion};
+use ecconfigd_policy::access::Action;
+use ecconfigd_policy::{approval, authorize_deletion};
 use ecconfigd_repository as repository;
 use ecconfigd_repository::{Subcluster, SubclusterName};
 use ecconfigd_state::{Command, Operation, Origin, Overrides, RETENTION_DAYS};
@@ -99,12 +99,11 @@ pub(super) fn propose(
     if let Some(rejection) = changes::authorize_creation(store, name, account, &prepared)? {
         return Err(rejection.into());
     }
-    // Reusing the name cannot be undone, so a stolen token must not be enough.
     let prevents_undelete = prepared.change.origin != Some(Origin::Undeleted)
         && administrator.app.log.state().deleted.contains_key(name.as_str());
-    if prevents_undelete && matches!(administrator.caller.actor(), Actor::ApiToken { .. }) {
-        let action = "reuse the name of a subcluster that can still be undeleted";
-        return Err(PolicyRejection::PasswordRequired { action }.into());
+    if prevents_undelete {
+        let actor = administrator.caller.actor();
+        actor.check_irreversible("reuse the name of a subcluster that can still be undeleted")?;
     }
     check(administrator, name, &prepared)?;
     let PreparedChange { change, quarantine } = prepared;
