@@ -65,8 +65,10 @@ impl ConfigChange<'_> {
 
     /// Whether the change must pass [`Self::authorize_revisions`].
     pub fn must_append_revisions(&self, active: &ActiveSettings) -> bool {
+        // Root restores the rules by a revision of `global`, so nobody may replace those with forged ones.
         !self.is_proposal
-            && (!matches!(self.source, ChangeSource::Push)
+            && (self.subcluster == GLOBAL
+                || !matches!(self.source, ChangeSource::Push)
                 || is_protected(active, self.subcluster, self.account))
     }
 

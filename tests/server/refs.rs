@@ -447,6 +447,17 @@ fn merge_with_swapped_parents_renumbers_revisions_and_warns() {
     assert!(log.lines().any(|line| line.contains(" WARN ") && line.contains(warning)), "{log}");
 }
 
+#[test]
+fn revisions_of_global_cannot_be_renumbered() {
+    let server = Server::start();
+    let clone = server.git().clone_of("global");
+    server.git().clone_of("global").push_file("a.conf", "theirs\n");
+    clone.write("b.conf", "mine\n");
+    clone.commit("Mine");
+    succeeds(clone.git(&["pull", "--quiet", "--no-rebase", "--no-edit"]));
+    assert!(fails(clone.git(&["push"])).contains("would renumber"));
+}
+
 fn server_and_clone() -> (Server, Clone) {
     let server = Server::start();
     let clone = server.git().clone_of("default");
