@@ -16,6 +16,10 @@ fn root_lifts_rules_that_lock_everybody_out() {
     succeeds(machines.push(0, "global", "ecconfigd.conf", FOREIGN_SIGNER));
     fails(machines.push(0, "global", "ecconfigd.conf", "\n"));
 
+    machines.curl(0, "/subclusters/global/override").json("PUT", r#"{"node":"m0"}"#).json();
+    machines.curl(0, "/subclusters/global/conflict").method("PUT").json();
+    machines.catch_up(1);
+
     let restore = |revision| machines.ecconfigd(1, &["restore-settings", revision]);
     assert!(fails(restore("9")).contains("has no revision 9"));
     assert!(succeeds(restore("1")).contains("Committed revision 4 of global."));

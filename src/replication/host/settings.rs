@@ -32,6 +32,15 @@ pub(super) fn restore(
         }
     };
 
+    // Either override would reject the commit, and the rules may leave nobody who can end it.
+    let overrides = log.state().overrides_of(GLOBAL);
+    let end_conflict = overrides.conflict.map(|_| Operation::EndConflict);
+    let unpin = overrides.master.map(|node| Operation::Resume { node });
+    for change in end_conflict.into_iter().chain(unpin) {
+        let change = SubclusterChange { subcluster: GLOBAL.into(), change, author: author.clone() };
+        log.propose(submission.authority.clone().into(), &change, None)?;
+    }
+
     let PreparedChange { change, quarantine } = PreparedChange::new(vec![boot], objects);
     let change =
         SubclusterChange { subcluster: GLOBAL.into(), change: Operation::Move(change), author };
