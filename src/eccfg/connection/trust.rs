@@ -72,6 +72,11 @@ pub fn replace_server_key(
     for notice in notices {
         session.output.info(notice);
     }
+    if matches!(&trust, TrustStore::Keys(pins) if pins.len() > 1) {
+        session.output.info(format_args!(
+            "If another key was stolen, run `eccfg relocate {server}` to trust only this cluster."
+        ));
+    }
     Ok(())
 }
 

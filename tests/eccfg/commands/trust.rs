@@ -22,7 +22,11 @@ fn unknown_key_is_rejected_until_it_is_trusted() {
     assert!(wrong.contains(&moved.fingerprint), "{wrong}");
     let stdout = machine.ok(&format!("trust --fingerprint {} {}", moved.fingerprint, moved.server));
     let kept = format!("Kept the key that was pinned for {}.", machine.server);
-    assert_eq!(stdout, format!("{kept}\nThis node now trusts {}.\n", moved.server));
+    let hint = format!(
+        "If another key was stolen, run `eccfg relocate {}` to trust only this cluster.",
+        moved.server
+    );
+    assert_eq!(stdout, format!("{kept}\n{hint}\nThis node now trusts {}.\n", moved.server));
     let mut pull = machine.eccfg(&["pull", "--allow-older"]);
     let output = pull.env("ECCFG_PASSWORD", &moved.password).output().unwrap();
     assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
