@@ -328,7 +328,7 @@ impl Impairment {
             Self::Joining => "waiting to become a member of the cluster",
             Self::Removed => "no longer a member of the cluster, data is out of date",
             Self::UnknownKey => {
-                "the server's key has changed; to rejoin, run `eccfg join HOST` on it"
+                "the server's key has changed; to rejoin, run `eccfg join HOST` on it, or on the only member `ecconfigd recover --force-new-cluster`"
             }
             Self::Stuck => "cannot store or apply a change; check the server's disk and its log",
             Self::DiskFull => "not enough disk space to accept changes",
