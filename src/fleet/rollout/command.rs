@@ -130,7 +130,7 @@ fn hold(
         && input
             .nodes
             .get(&node)
-            .is_some_and(|report| report.agent.current == assigned.stable.id());
+            .is_some_and(|report| report.agent.current != assigned.release.id());
     let release = if is_before_update { assigned.stable } else { assigned.release };
     if state.held.insert(node, Hold { release, details }).is_none() {
         state.start_generation();

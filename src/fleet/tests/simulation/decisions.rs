@@ -279,3 +279,11 @@ fn node_that_is_held_before_its_update_does_not_load_the_aborted_change() {
     fleet.then(Step::Node(0, NodeStep::Hold)).control(EAST, Abort);
     fleet.wait(LATER).expect(EAST, Stopped, &[(1, 1); 2]);
 }
+
+#[test]
+fn node_that_is_held_on_a_superseded_candidate_stays_there() {
+    let mut fleet = Fleet::new();
+    fleet.change(EAST, 0).then(Step::Node(0, NodeStep::PowerOff(40))).change(EAST, 1);
+    fleet.then(Step::Node(0, NodeStep::Hold)).control(EAST, Abort);
+    fleet.wait(LATER).expect(EAST, Stopped, &[(2, 1), (1, 1)]);
+}

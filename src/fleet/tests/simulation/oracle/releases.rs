@@ -189,8 +189,8 @@ impl Oracle {
                 let assigned = view.assignment(history, index_of(subcluster), node);
                 let index = self.node_named(node);
                 let reported = self.nodes[index].known.map(|truth| truth.current);
-                let is_before_update =
-                    assigned.kind == AssignmentKind::Wave && reported == Some(assigned.stable.id());
+                let is_before_update = assigned.kind == AssignmentKind::Wave
+                    && reported.is_some_and(|current| current != assigned.release.id());
                 let pin = if is_before_update { assigned.stable } else { assigned.release };
                 self.nodes[index].pin = Some(pin.id());
             }
