@@ -118,10 +118,10 @@ fn progress(
     let has_failed = agent.failed.is_some_and(|failed| {
         let is_unretried = failed.attempt >= state.attempt;
         // A trial that began before this rollout may have left the node unable to try the candidate.
-        let is_still_harmed = is_unretried && agent.health == NodeHealth::Unhealthy;
-        let is_relevant = failed.generation >= rollout.generation || is_still_harmed;
-        candidate_ids.contains(&failed.release) && is_unretried
-            || rollout.has_superseded(failed.release) && is_relevant
+        let is_still_harmed = agent.health == NodeHealth::Unhealthy
+            && state.replaced_candidates().any(|release| release == failed.release);
+        is_unretried && (candidate_ids.contains(&failed.release) || is_still_harmed)
+            || failed.generation >= rollout.generation && rollout.has_superseded(failed.release)
     });
     // The failure's numbers are valid only if the node has handled an assignment of this epoch.
     if has_failed && handled.is_some() {

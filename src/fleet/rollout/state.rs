@@ -441,6 +441,14 @@ impl RolloutState {
         self.rollout().map(Rollout::wave_starts).unwrap_or_default()
     }
 
+    /// The candidates that newer commits have replaced since a rollout last completed or stopped, newest first. Unlike
+    /// [`Rollout::superseded`], this includes those that were undone in part.
+    pub(crate) fn replaced_candidates(&self) -> impl Iterator<Item = ReleaseId> {
+        let replaced =
+            self.history.iter().take_while(|record| record.outcome == RolloutOutcome::Superseded);
+        replaced.map(|record| record.release.id())
+    }
+
     pub(crate) fn is_paused(&self) -> bool {
         self.track.as_ref().is_some_and(|track| track.paused_by.is_some())
     }

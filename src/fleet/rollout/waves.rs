@@ -192,8 +192,8 @@ impl WaveTimers {
     ) -> Vec<NodeProgress<'a>> {
         if !self.belong_to(rollout) {
             // The earlier rollout comes back if a step could not be stored.
-            let is_successor =
-                !rollout.superseded.is_empty() && rollout.generation > self.generation;
+            let is_successor = state.replaced_candidates().next().is_some()
+                && rollout.generation > self.generation;
             *self = Self {
                 generation: rollout.generation,
                 since: input.now,

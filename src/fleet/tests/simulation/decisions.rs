@@ -287,3 +287,11 @@ fn node_that_is_held_on_a_superseded_candidate_stays_there() {
     fleet.then(Step::Node(0, NodeStep::Hold)).control(EAST, Abort);
     fleet.wait(LATER).expect(EAST, Stopped, &[(2, 1), (1, 1)]);
 }
+
+#[test]
+fn revert_of_another_change_does_not_hide_the_crashed_canary() {
+    let mut fleet = Fleet::new();
+    fleet.change(EAST, 0).commit(EAST, 2, Impact::KillsMailServer, Pace::Planned);
+    fleet.then(Step::Commit(CommitSpec::new(EAST, Edit::Revert(2)))).wait(30);
+    fleet.expect(EAST, Stopped, &[(3, 1), (1, 1)]);
+}
