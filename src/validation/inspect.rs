@@ -1,6 +1,6 @@
 //! The queries of `eccfg eval`, `eccfg files` and `eccfg diff --effective`, which the server's API shares.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::io;
 use std::sync::Arc;
 
@@ -23,6 +23,8 @@ use super::{FileAnalysis, Files, Format, Site};
 const MAX_LISTED_FILES: usize = 10_000;
 /// Maximum number of values whose revision and author are looked up.
 const MAX_BLAMED: usize = 20;
+/// Maximum number of entries that [`unaffected_nodes`] returns. Each can add a node to the first wave.
+const MAX_READER_GROUPS: usize = 16;
 /// Maximum number of nodes that an error lists.
 const MAX_LISTED_NODES: usize = 10;
 
@@ -203,8 +205,9 @@ pub fn inspect_nodes(
     Ok(effective_diff(&before, &after, different, Some(name)))
 }
 
-/// The names of the `known` nodes that are not known to read, on either side, one of the `changed` paths with the most
-/// readers. A node that reads only its own changed file proves nothing about one that the others share.
+/// For each set of `known` nodes that share one of the `changed` paths: the names of the other nodes, which prove
+/// nothing about it. The smallest sets of readers come first. If no path is shared, there is one entry, with the nodes
+/// that read none of them.
 ///
 /// Only includes can be followed. Unless an included file has changed too, any node may read another file, except in
 /// another node's directory.
@@ -213,44 +216,45 @@ pub fn unaffected_nodes(
     after: &dyn Files,
     changed: &BTreeSet<String>,
     known: &[NodeProfile],
-) -> io::Result<BTreeSet<String>> {
-    let mut unaffected: BTreeSet<String> = known.iter().map(|node| node.name.clone()).collect();
+) -> io::Result<Vec<BTreeSet<String>>> {
+    let all: BTreeSet<String> = known.iter().map(|node| node.name.clone()).collect();
+    let mut unaffected = all.clone();
+    let mut groups = BTreeSet::new();
     let mut not_included = changed.clone();
-    let mut most_readers = 0;
-    let mut affected = BTreeSet::new();
-    for files in [before, after] {
+    for files in [after, before] {
         let site = Site::read_configuration(&ForNodes { files, nodes: known, are_all: false })?;
         let configuration = site.configuration();
-        let known = configuration.nodes().known();
-        let mut widest = NodeSet::default();
-        for path in changed {
-            let readers = configuration.readers(path) & &known;
-            if readers.len() > most_readers {
-                most_readers = readers.len();
-                widest = NodeSet::default();
-                affected.clear();
+        let nodes = configuration.nodes();
+        let known = nodes.known();
+        let distinct: HashSet<NodeSet> =
+            not_included.iter().map(|path| configuration.readers(path) & &known).collect();
+        for readers in distinct {
+            let names = BTreeSet::from_iter(readers.iter().map(|node| nodes[node].name.clone()));
+            for name in &names {
+                unaffected.remove(name);
             }
-            if readers.len() == most_readers {
-                widest |= &readers;
+            if names.len() > 1 {
+                groups.insert((names.len(), names));
+            }
+            if groups.len() > MAX_READER_GROUPS {
+                groups.pop_first();
             }
         }
-        affected.extend(widest.iter().map(|reader| configuration.nodes()[reader].name.clone()));
         not_included.retain(|path| !site.configurations.is_read(path));
     }
-    unaffected.retain(|node| !affected.contains(node));
-    if most_readers > 1 {
-        return Ok(unaffected);
+    if !groups.is_empty() {
+        return Ok(groups.iter().map(|(_, readers)| &all - readers).collect());
     }
 
     let has_included_file = not_included.len() < changed.len();
     let directories = not_included.iter().filter_map(|path| path.split('/').next());
     for directory in BTreeSet::from_iter(directories.map(str::to_ascii_lowercase)) {
         if !has_included_file && !known.iter().any(|node| is_same_node(&node.name, &directory)) {
-            return Ok(BTreeSet::new());
+            return Ok(Vec::new());
         }
         unaffected.retain(|node| !is_same_node(node, &directory));
     }
-    Ok(unaffected)
+    Ok(vec![unaffected])
 }
 
 /// The statements whose revision and author belong in the result. Reading the history is slow, so a list of all
@@ -484,7 +488,25 @@ mod tests {
         ] {
             let changed = paths.split(' ').map(str::to_owned).collect();
             let unaffected = unaffected_nodes(&before, &after, &changed, &known).unwrap();
-            assert_eq!(Vec::from_iter(unaffected).join(" "), expected, "{paths}");
+            assert_eq!(
+                Vec::from_iter(unaffected.into_iter().flatten()).join(" "),
+                expected,
+                "{paths}"
+            );
         }
+    }
+
+    #[test]
+    fn each_shared_file_needs_one_of_its_own_readers() {
+        let include = "include \"all.conf\"";
+        let files = TestFiles::new(&[
+            ("default/ecelerity.conf", include),
+            ("mta1/ecelerity.conf", include),
+            ("default/all.conf", "#"),
+        ]);
+        let known = ["mta1", "mta2", "mta3"].map(|name| NodeProfile::new(name, None, None));
+        let changed = ["default/ecelerity.conf", "default/all.conf"].map(str::to_owned).into();
+        let unaffected = unaffected_nodes(&files, &files, &changed, &known).unwrap();
+        assert_eq!(unaffected, [BTreeSet::from(["mta1".to_owned()]), BTreeSet::new()]);
     }
 }

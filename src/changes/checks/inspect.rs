@@ -132,7 +132,7 @@ pub fn scope_names(store: &ConfigStore, name: &str) -> Result<ScopeNames, Error>
     })
 }
 
-/// The names of the `nodes` that read none of the paths that have `changed` between two releases. Blocks.
+/// The [`unaffected_nodes`] for the paths that have `changed` between two releases. Blocks.
 pub fn unaffected_by_release(
     store: &ConfigStore,
     name: &str,
@@ -140,7 +140,7 @@ pub fn unaffected_by_release(
     to: ReleaseId,
     changed: &BTreeSet<String>,
     nodes: &[NodeProfile],
-) -> Result<BTreeSet<String>, Error> {
+) -> Result<Vec<BTreeSet<String>>, Error> {
     store.get(name)?.read(|own| {
         store.get(GLOBAL)?.read(|global| {
             let list = |release: ReleaseId| {

@@ -43,7 +43,7 @@ impl ChangeLog for RecordedChanges<'_> {
         name: &str,
         from: ReleaseId,
         to: ReleaseId,
-    ) -> Option<BTreeSet<String>> {
+    ) -> Option<Vec<BTreeSet<String>>> {
         let mut changed = self.changed_files(name, from.own, to.own)?;
         let mut in_global = self.changed_files(GLOBAL, from.global, to.global)?;
         in_global.remove(SETTINGS_NAME);

@@ -107,14 +107,14 @@ pub trait ChangeLog {
         Some(BTreeMap::new())
     }
 
-    /// The nodes that are known to read none of the most widely read files that differ between two releases, or `None`
-    /// if the files cannot be read. This evaluates both releases, so it is too slow for every step.
+    /// For each part of the difference between two releases, the nodes that are known not to read it. `None` if the
+    /// files cannot be read. This evaluates both releases, so it is too slow for every step.
     fn unaffected_nodes(
         &self,
         _subcluster: &str,
         _from: ReleaseId,
         _to: ReleaseId,
-    ) -> Option<BTreeSet<String>> {
+    ) -> Option<Vec<BTreeSet<String>>> {
         None
     }
 }
@@ -276,8 +276,13 @@ impl ChangeLog for Unrecorded {
         None
     }
 
-    fn unaffected_nodes(&self, _: &str, _: ReleaseId, _: ReleaseId) -> Option<BTreeSet<String>> {
-        Some(["unaffected1", "unaffected2"].map(str::to_owned).into())
+    fn unaffected_nodes(
+        &self,
+        _: &str,
+        _: ReleaseId,
+        _: ReleaseId,
+    ) -> Option<Vec<BTreeSet<String>>> {
+        Some(vec![BTreeSet::new(), ["unaffected1", "unaffected2"].map(str::to_owned).into()])
     }
 }
 

@@ -205,6 +205,11 @@ impl NodeProgress<'_> {
         matches!(self.progress, Progress::Healthy | Progress::Unverified)
     }
 
+    /// Whether the node has confirmed the candidate, or is in the process of doing so.
+    pub(super) fn is_testing(&self) -> bool {
+        self.progress == Progress::Healthy || self.is_awaited()
+    }
+
     pub(super) fn is_awaited(&self) -> bool {
         matches!(self.progress, Progress::Updating | Progress::Unverified)
     }

@@ -65,8 +65,8 @@ pub(super) struct WaveTimers {
     missing: usize,
     /// Whether the last step found the rollout blocked, so that this is logged only once.
     is_blocked: bool,
-    /// The nodes that read no changed file; `None` until the first wave has looked them up.
-    unaffected: Option<BTreeSet<String>>,
+    /// The nodes that do not read each part of the change; `None` until the first wave has looked them up.
+    unaffected: Option<Vec<BTreeSet<String>>>,
     /// Whether only a maintenance window keeps the next wave from starting.
     pub(super) awaits_window: bool,
     pub(super) gates: GateWatch,
@@ -149,7 +149,7 @@ impl WaveTimers {
     }
 
     /// The mail servers of which one has to confirm the candidate. In the first wave, these are the ones that read a
-    /// changed file, if any does.
+    /// part of the change that no node of the wave reads yet.
     pub(super) fn eligible_mail_servers<'a, 'b>(
         &'a self,
         input: &PlannerInput<'_>,
@@ -157,14 +157,18 @@ impl WaveTimers {
         nodes: &'a [NodeProgress<'b>],
     ) -> impl Iterator<Item = &'a NodeProgress<'b>> + Clone + use<'a, 'b> {
         let mail_servers = nodes.iter().filter(|node| node.node.agent.has_mail_server);
-        let reads_changed_file = move |node: &NodeProgress<'_>| {
-            self.unaffected.as_ref().is_none_or(|unaffected| !unaffected.contains(&node.node.node))
+        let is_untested = |unaffected: &&BTreeSet<String>| {
+            let mut readers =
+                mail_servers.clone().filter(|node| !unaffected.contains(&node.node.node));
+            // A forged report must not block the rollout by posing as the only reader.
+            readers.clone().any(|node| input.trusts(node.node))
+                && !readers.any(NodeProgress::is_testing)
         };
         let is_first_wave = rollout.waves.len() == 1;
-        // A forged report must not block the rollout by posing as the only reader.
-        let mut trusted = mail_servers.clone().filter(|node| input.trusts(node.node));
-        let needs_reader = is_first_wave && trusted.any(reads_changed_file);
-        mail_servers.filter(move |node| !needs_reader || reads_changed_file(node))
+        let unaffected =
+            self.unaffected.iter().flatten().filter(|_| is_first_wave).find(is_untested);
+        mail_servers
+            .filter(move |node| unaffected.is_none_or(|names| !names.contains(&node.node.node)))
     }
 
     /// Returns a function that finds since when the node with a given bucket has been awaited. It passes through the
@@ -505,8 +509,7 @@ pub(super) fn lacks_mail_server<'a>(
     let may_have_mail_server = mail_servers.peek().is_some()
         || has_heard_no_registered_node
         || UnheardNodes::of(input, name, plan).count > 0;
-    may_have_mail_server
-        && !mail_servers.any(|node| node.progress == Progress::Healthy || node.is_awaited())
+    may_have_mail_server && !mail_servers.any(NodeProgress::is_testing)
 }
 
 /// The mail server to add to a wave that has none.
