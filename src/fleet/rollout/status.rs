@@ -378,7 +378,9 @@ fn add_leader_details(
     if timers.awaits_window {
         status.waiting = Some(wait_for(WaitReason::Window));
         // The stage stays as it is until the next wave starts, although this one has passed.
-        for wave in status.plan.iter_mut().take(rollout.waves.len()) {
+        let needs_node = rollout.stage == Stage::Updating
+            && rollout.waves.last().is_some_and(|wave| wave.has_nodes);
+        for wave in status.plan.iter_mut().take(rollout.waves.len() - usize::from(needs_node)) {
             wave.state = WaveState::Passed;
         }
     } else {

@@ -4,7 +4,7 @@
 //! After that the planner starts a new generation, and the wave passes when every counted node that the rollout has
 //! reached reports healthy for it. The clock alone never ends a wave.
 //!
-//! A wave starts only in a maintenance window, but continues when that closes.
+//! A wave starts, or takes in a node from a later one, only in a maintenance window. It continues when that closes.
 //!
 //! Gates can stop the rollout at any stage of a wave, and extend the bake time while they are inconclusive.
 //!
@@ -670,13 +670,14 @@ fn take_step(
         return Next::Wait;
     }
 
-    let next = step_current_wave(input, name, rollout, nodes, timers, is_baked);
+    let changes_global = state.track.as_ref().is_some_and(Track::next_changes_global);
+    let is_window_open = || windows::is_open(input, name, changes_global);
+    let next = step_current_wave(input, name, rollout, nodes, timers, is_baked, is_window_open);
     if next != Next::EndWave {
         return next;
     }
     // The end of the last wave changes no node, so it needs no window.
-    let changes_global = state.track.as_ref().is_some_and(Track::next_changes_global);
-    if rollout.has_waves_to_go() && !windows::is_open(input, name, changes_global) {
+    if rollout.has_waves_to_go() && !is_window_open() {
         return Next::AwaitWindow;
     }
     start_next_wave(rollout, nodes, input.now);
@@ -733,6 +734,7 @@ fn step_current_wave(
     nodes: &[NodeProgress<'_>],
     timers: &WaveTimers,
     is_baked: bool,
+    is_window_open: impl Fn() -> bool,
 ) -> Next {
     if rollout.stage == Stage::Passed {
         return Next::Wait;
@@ -762,6 +764,9 @@ fn step_current_wave(
             return Next::Wait;
         }
         let Some(node) = next_mail_server else { return Next::Blocked };
+        if !is_window_open() {
+            return Next::AwaitWindow;
+        }
         wave.added.push(node.to_owned());
         wave.has_nodes = true;
         return Next::Observe;

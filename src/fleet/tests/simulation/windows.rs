@@ -6,7 +6,7 @@ use ecconfigd_api::RolloutPhase::{Blocked, Complete, Running, Stopped};
 use super::SECOND;
 use super::calendar::{FINAL, IN_THE_GAP, MISSING_ZONE, REPEATED, WindowTimes, ZONE};
 use super::decisions::{EAST, Fleet, LATER, WEST};
-use super::scenario::{CommitSpec, Edit, GLOBAL, Impact, Pace, Policy, Step};
+use super::scenario::{CommitSpec, Edit, GLOBAL, Impact, NodeStep, Pace, Policy, Step};
 
 const LAB: usize = 3;
 
@@ -66,4 +66,11 @@ fn global_does_not_wait_for_a_subcluster_whose_window_is_closed() {
     fleet.set_windows(EAST, &[FINAL], ZONE).change(GLOBAL, 0).wait(2 * LATER);
     fleet.expect(WEST, Complete, &[(1, 3); 2]).expect(EAST, Running, &[(1, 2); 2]);
     fleet.until(75, 0).expect(EAST, Complete, &[(1, 3); 2]);
+}
+
+#[test]
+fn holding_the_canary_between_two_windows_updates_no_other_node() {
+    let mut fleet = Fleet::new();
+    fleet.change(EAST, 0).set_windows(EAST, &[FINAL], ZONE).wait(LATER);
+    fleet.then(Step::Node(0, NodeStep::Hold)).wait(60).expect(EAST, Running, &[(2, 1), (1, 1)]);
 }
