@@ -68,6 +68,8 @@ pub(super) fn stop(draft: &mut Draft<'_>, name: &str, cause: StopCause) {
     }
 
     let was_rollout_shared = rollout.is_shared;
+    let has_proven_global =
+        !was_rollout_shared && rollout.candidate.global.content != track.stable.global.content;
     let planned_waves = rollout.plan.waves.len();
     // The stop now holds the changes back. A pause that outlived it would also hold back the retry.
     track.paused_by = None;
@@ -76,7 +78,24 @@ pub(super) fn stop(draft: &mut Draft<'_>, name: &str, cause: StopCause) {
     let ended = end_rollouts(draft, &details, is_affected);
     details.change =
         store_stop(draft, &details, was_rollout_shared, planned_waves, &changes, &ended);
+    if has_proven_global {
+        pause_late_subclusters(draft, &details);
+    }
     draft.events.push((name.to_owned(), RolloutEvent::Stopped(details)));
+}
+
+/// Pauses the subclusters that have yet to get a revision of `global` that has stopped after it was proven elsewhere.
+/// Such a stop holds back only its origin, so the next window would release the revision without a person.
+fn pause_late_subclusters(draft: &mut Draft<'_>, stop: &RolloutStop) {
+    for (name, state) in &mut draft.states {
+        let Some(track) = &mut state.track else { continue };
+        let is_late = track.stops.is_empty()
+            && track.changes_global()
+            && track.released().global.revision < stop.release.global.revision;
+        if is_late && ![GLOBAL, &stop.subcluster].contains(&name.as_str()) {
+            track.paused_by.get_or_insert_with(|| format!("the stop in {}", stop.subcluster));
+        }
+    }
 }
 
 /// Gives a copy of a stop to each repository whose later revisions must wait. `changes` are the stopped changes of the

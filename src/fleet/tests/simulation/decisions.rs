@@ -295,3 +295,15 @@ fn revert_of_another_change_does_not_hide_the_crashed_canary() {
     fleet.then(Step::Commit(CommitSpec::new(EAST, Edit::Revert(2)))).wait(30);
     fleet.expect(EAST, Stopped, &[(3, 1), (1, 1)]);
 }
+
+#[test]
+fn late_stop_of_global_pauses_the_subclusters_that_have_yet_to_get_it() {
+    let mut fleet = Fleet::new();
+    fleet
+        .then(Step::Freeze(WEST, true))
+        .then(Step::Freeze(LAB, true))
+        .change(GLOBAL, 0)
+        .wait(LATER);
+    fleet.then(Step::Freeze(WEST, false)).control(WEST, Abort).then(Step::Freeze(LAB, false));
+    fleet.wait(LATER).expect(LAB, Paused, &[(1, 3)]);
+}

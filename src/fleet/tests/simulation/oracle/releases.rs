@@ -35,8 +35,8 @@ pub(super) struct SubclusterFacts {
     pub(super) stable: ReleaseId,
     /// The files that were stable before, unless they were undone.
     previous: Option<ChangeSet>,
-    /// Whether the pause after a restore has yet to show. A stop hides it.
-    is_restored: bool,
+    /// Whether the pause after a restore or a late stop of `global` has yet to show. A stop hides it.
+    may_be_paused: bool,
     /// Whether the status last showed that there are no waves.
     has_no_waves: bool,
     /// The lines of `global` that have become stable in a rollout without waves.
@@ -98,7 +98,7 @@ impl Ledger {
             stable: history.newest(&view.heads, index).id(),
             previous: None,
             has_no_waves: false,
-            is_restored: false,
+            may_be_paused: false,
             confirmed_without_waves: 0,
             rollout: None,
             paused: None,
@@ -141,7 +141,7 @@ impl Oracle {
         self.count("restores");
         self.ledger = ledger.unwrap_or_else(|| Ledger::new(history, view));
         self.pushes.clear();
-        self.ledger.subclusters.iter_mut().for_each(|subcluster| subcluster.is_restored = true);
+        self.ledger.subclusters.iter_mut().for_each(|subcluster| subcluster.may_be_paused = true);
         let rollouts =
             self.ledger.subclusters.iter_mut().flat_map(|subcluster| &mut subcluster.rollout);
         rollouts.for_each(|watch| watch.restore(view.index));
@@ -284,6 +284,12 @@ impl Oracle {
             let has_stopped = events.iter().any(|(name, event)| {
                 index_of(name) == index && matches!(event, RolloutEvent::Stopped(_))
             });
+            let stable_global = self.ledger.subclusters[index].stable.global;
+            let is_paused_by_stop = events.iter().any(|(_, event)| {
+                let RolloutEvent::Stopped(stop) = event else { return false };
+                !history.contains(stable_global, stop.release.global.commit)
+            });
+            self.ledger.subclusters[index].may_be_paused |= is_paused_by_stop;
             self.check_subcluster(&step, index, is_paused_by_gates && !has_stopped);
         }
         for (index, files) in undone {
@@ -665,9 +671,9 @@ impl Oracle {
             });
         }
 
-        let is_restored = self.ledger.subclusters[index].is_restored;
-        self.ledger.subclusters[index].is_restored &= status.state == RolloutPhase::Stopped;
-        let is_pausing = (is_restored || step.is(RolloutAction::Pause, index))
+        let may_be_paused = self.ledger.subclusters[index].may_be_paused;
+        self.ledger.subclusters[index].may_be_paused &= status.state == RolloutPhase::Stopped;
+        let is_pausing = (may_be_paused || step.is(RolloutAction::Pause, index))
             && status.state == RolloutPhase::Paused;
         let subcluster = &mut self.ledger.subclusters[index];
         if matches!(status.state, RolloutPhase::Complete | RolloutPhase::None) {
