@@ -239,6 +239,7 @@ impl Execution<'_> {
         let subcluster = &self.working_copy.own_checkout().subcluster;
         let request = AgentRequest {
             has_mail_server: self.commands.mail_server.is_some(),
+            can_restart: self.commands.mail_server.as_ref().is_some_and(MailServer::can_restart),
             is_confirmed: false,
             retries: self.update.mode.retries_rejected,
             is_offline: self.remote.is_none(),

@@ -210,7 +210,9 @@ impl AgentRun {
                 .or_else(|| self.fallback(memory, current, wanted));
             return (way_back.unwrap_or(current), AgentOutcome::Offline);
         }
-        if pulled_early.is_none() && self.stays_ahead(memory, files) {
+        // A node that could not return to the stable release has to keep reporting that.
+        let is_stranded = self.has_failed(memory, wanted) && memory.last_stable == Some(current);
+        if pulled_early.is_none() && !is_stranded && self.stays_ahead(memory, files) {
             return (current, AgentOutcome::Ahead);
         }
 
@@ -293,8 +295,8 @@ impl AgentRun {
             && ![memory.installed, memory.last_stable].contains(&Some(release))
     }
 
-    /// Whether an undo takes the node from a working candidate to other files than its last stable ones. They may have
-    /// stopped working since they were replaced, so they need a trial.
+    /// Whether the way back from a working candidate needs a trial. Other files than the last stable ones may have
+    /// stopped working since they were replaced, and even those may no longer start.
     fn is_untried_undo(
         &self,
         memory: &AgentMemory,
@@ -305,10 +307,17 @@ impl AgentRun {
         let is_working = memory.installed == Some(current)
             && !memory.reload_pending
             && !self.has_failed(memory, current);
+        let has_other_files =
+            || files.is_newer(release, current) && !memory.has_worked(files, release);
+        let needs_restart = || {
+            memory.may_have_restarted && files.may_need_restart(current, release)
+                || memory.restores_options(files, release)
+        };
+        let has_way_back = memory.last_stable.is_some_and(|stable| self.is_usable(memory, stable));
         is_working
+            && has_way_back
             && release == self.assignment.stable.id()
-            && files.is_newer(release, current)
-            && !memory.has_worked(files, release)
+            && (has_other_files() || self.request.can_restart && needs_restart())
     }
 
     /// Whether this run still has to reload the mail server. A reload that has failed stays pending, but repeating

@@ -55,6 +55,8 @@ pub trait NodeFiles {
 pub struct AgentRequest {
     /// Whether updates reload a mail server.
     pub has_mail_server: bool,
+    /// Whether the node has a command to restart it.
+    pub can_restart: bool,
     /// Whether a majority of the servers has confirmed that the assignment is current, or the user allows an older one.
     pub is_confirmed: bool,
     /// `eccfg pull --retry`: whether to try failed releases again.
@@ -236,6 +238,7 @@ impl AgentRun {
                 self.record_installation(memory, before, files, release, is_trial);
             }
             ActionResult::Failed => {
+                self.keep_candidate_if_last_resort(memory, files, release);
                 self.record_mail_server_failure(memory, release);
                 // The trial has changed the mail server's state, so what this run knew about it is out of date.
                 self.measures.clear();
@@ -251,6 +254,26 @@ impl AgentRun {
             }
             // These actions never return `Succeeded`.
             ActionResult::Blocked | ActionResult::Succeeded => self.blocked.push(release),
+        }
+    }
+
+    /// Makes the release that the node was told to leave its way back, if its last stable files have just `failed` to
+    /// start. Nothing else keeps the mail flowing then.
+    fn keep_candidate_if_last_resort(
+        &self,
+        memory: &mut AgentMemory,
+        files: &impl NodeFiles,
+        failed: ReleaseId,
+    ) {
+        let current = Some(files.current());
+        let has_restarted = self.request.can_restart && memory.may_have_restarted;
+        let is_ruled_out =
+            |stable| stable == failed || has_restarted && files.has_same_files(stable, failed);
+        if memory.withdrawn == current
+            && memory.installed == current
+            && memory.last_stable.is_some_and(is_ruled_out)
+        {
+            memory.last_stable = memory.withdrawn.take();
         }
     }
 
@@ -546,7 +569,8 @@ mod tests {
         steps: &[(AgentAction, ActionResult)],
     ) -> AgentAction {
         let files = CheckedOut(current.id());
-        let request = AgentRequest { has_mail_server: true, ..AgentRequest::default() };
+        let request =
+            AgentRequest { has_mail_server: true, can_restart: true, ..AgentRequest::default() };
         let mut run = AgentRun::start(memory, &files, "default", assignment, request).unwrap();
         for (action, result) in steps {
             let before = memory.clone();
@@ -712,5 +736,25 @@ mod tests {
             update(&mut memory, candidate, assignment, &[HEALTHY]),
             AgentAction::Install { release: undo.id(), is_trial: true, may_restart: false }
         );
+    }
+
+    #[test]
+    fn node_stays_on_the_candidate_if_the_stable_release_no_longer_starts() {
+        let stable = release(1);
+        let candidate = release(2);
+        let mut memory = AgentMemory::bootstrapped(stable.id(), None);
+        memory.installed = Some(candidate.id());
+        memory.may_have_restarted = true;
+        let assignment = Assignment { reverted_at: 1, is_stopped: true, ..assignment_of(stable) };
+        let trial =
+            AgentAction::Install { release: stable.id(), is_trial: true, may_restart: true };
+        let restart = AgentAction::Reload { may_restart: true };
+        let steps =
+            [HEALTHY, (trial, ActionResult::Failed), (restart, ActionResult::Succeeded), HEALTHY];
+
+        let last = update(&mut memory, candidate, assignment.clone(), &steps);
+
+        assert_eq!(last, AgentAction::Done(AgentOutcome::Failed(stable.id())));
+        assert_eq!(update(&mut memory, candidate, assignment, &[HEALTHY]), last);
     }
 }

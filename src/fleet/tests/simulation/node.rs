@@ -213,6 +213,7 @@ impl Node {
     ) -> Result<(), StaleAssignment> {
         let subcluster = REPOSITORIES[self.spec.subcluster];
         let files = Files(self.current, history);
+        let request = AgentRequest { can_restart: self.spec.can_restart, ..request };
         let run =
             AgentRun::start(&mut self.memory, &files, subcluster, assignment.clone(), request)?;
         self.assignment = assignment;

@@ -222,6 +222,7 @@ impl World {
                 is_confirmed,
                 retries: pull == Pull::Retry,
                 is_offline: false,
+                ..AgentRequest::default()
             };
             if node.start(&self.history, assignment.clone(), request).is_ok() {
                 let release = assignment.release.id();

@@ -297,6 +297,14 @@ impl Oracle {
             && record.followed.contains(&release)
             && (has_worked || record.has_booted)
             && !history.is_newer(release, assignment.stable.id());
+        // Where rules 5 and 19 conflict, the mail comes first.
+        let options = |release| history.select(release, 0, Impact::needs_restart);
+        let has_failed_to_start = |failed: &ReleaseId| {
+            self.proven[node.spec.subcluster].contains(failed)
+                && options(*failed) != options(release)
+        };
+        let is_way_back = is_way_back
+            || !load.is_trial && has_worked && record.struggles.iter().any(has_failed_to_start);
         (record.has_booted, record.is_on_trial) = (false, load.is_trial);
         record.tried.take_if(|tried| load.is_trial || *tried != release);
         if load.is_restart {
