@@ -50,6 +50,9 @@ pub struct AgentMemory {
     pub is_recovering: bool,
     /// How many runs have ended without success since the files last changed in this recovery.
     pub recovery_runs: u8,
+    /// Whether a recovery has used up its runs, and the mail server has not been healthy since. New files resume it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_given_up: bool,
     /// The release on trial. If it is set at the start of a run, the trial was interrupted.
     pub trial: Option<ReleaseId>,
     /// The releases whose trials have been interrupted once, newest last.

@@ -320,6 +320,9 @@ impl AgentRun {
         {
             memory.is_recovering = false;
         }
+        let has_new_files =
+            || before.installed.is_none_or(|old| !files.has_same_files(old, release));
+        memory.is_recovering |= memory.has_given_up && !is_trial && has_new_files();
         // A retreat starts without a health check, so the result may be from an earlier run.
         memory.was_unhealthy = !is_trial && memory.health == NodeHealth::Unhealthy;
 
@@ -462,6 +465,8 @@ impl AgentRun {
         let runs = memory.recovery_runs.saturating_add(1);
         // A blocked revert is never given up, because the bad files are still in place.
         let gives_up = !is_blocked && runs >= MAX_RECOVERY_RUNS;
+        memory.has_given_up =
+            !is_healthy && (memory.has_given_up || memory.is_recovering && gives_up);
         if is_well || gives_up {
             memory.is_recovering = false;
         }
@@ -756,5 +761,26 @@ mod tests {
 
         assert_eq!(last, AgentAction::Done(AgentOutcome::Failed(stable.id())));
         assert_eq!(update(&mut memory, candidate, assignment, &[HEALTHY]), last);
+    }
+
+    #[test]
+    fn new_files_resume_a_recovery_that_was_given_up() {
+        let mut memory = AgentMemory::bootstrapped(release(1).id(), None);
+        memory.installed = memory.last_stable;
+        memory.is_recovering = true;
+        memory.recovery_runs = MAX_RECOVERY_RUNS;
+        let unhealthy = (AgentAction::CheckHealth, ActionResult::Failed);
+        update(&mut memory, release(1), assignment_of(release(1)), &[unhealthy]);
+        assert!(!memory.is_recovering);
+
+        let fix = (
+            AgentAction::Adopt { is_trial: false, may_restart: false },
+            ActionResult::Installed { needs_reload: true },
+        );
+        let reload = (AgentAction::Reload { may_restart: false }, ActionResult::Failed);
+        let next =
+            update(&mut memory, release(2), assignment_of(release(2)), &[unhealthy, fix, reload]);
+
+        assert_eq!(next, AgentAction::Restart);
     }
 }
