@@ -70,7 +70,7 @@ pub fn take_baseline(
     let targets = targets(rules, running);
     let round = run_with_retry(context, &targets, MAX_REPLY_TIMEOUT);
     let mut baseline = ProbeBaseline::new(rules, targets, &round);
-    baseline.was_public = running.iter().any(|listener| !listener.endpoint.ip().is_loopback());
+    baseline.note_public(running);
 
     let failed = round.problems().filter(|result| result.has_failed());
     let mut failures: Vec<String> = failed.map(ToString::to_string).collect();
@@ -134,9 +134,13 @@ fn run_round(context: Context<'_>, targets: &[ProbeTarget], timeout: Duration) -
 /// # Errors
 /// The failing checks, once one has failed too often.
 pub fn verify_all(context: Context<'_>, baseline: &ProbeBaseline) -> Result<(), Box<NodeFailure>> {
-    if baseline.has_lost_public_listeners() {
-        let cause = "the mail server now listens only on loopback addresses";
-        return Err(probe_failure(vec![cause.to_owned()]));
+    if let Some(port) = baseline.hidden_port {
+        let mut failure =
+            probe_failure(vec![format!("port {port} is now open only on loopback addresses")]);
+        failure
+            .notes
+            .push("if that is intended, comment out the probe stanza for this rollout".to_owned());
+        return Err(failure);
     }
     verify_sessions(context, baseline)?;
     match ProbeCommand::of(context) {

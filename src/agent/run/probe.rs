@@ -18,7 +18,12 @@ pub(super) fn baseline(
 ) -> Result<Option<ProbeBaseline>, Error> {
     let Some(rules) = own_rules(run) else { return Ok(None) };
     let loaded = run.state.memory.installed.unwrap_or(run.current);
-    take_baseline(run.update.context, run.working_copy, &rules, loaded, release).map(Some)
+    let mut baseline =
+        take_baseline(run.update.context, run.working_copy, &rules, loaded, release)?;
+    if run.state.memory.is_undoing && release == run.response.assignment.stable.id() {
+        baseline.allow_hiding();
+    }
+    Ok(Some(baseline))
 }
 
 fn own_rules(run: &Execution<'_>) -> Option<ProbeRules> {

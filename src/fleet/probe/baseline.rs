@@ -3,6 +3,7 @@
 //! A *target* is one SMTP session: an endpoint and the checks to run there. The *rules* are the `probe` stanza of the
 //! settings. A *relay check* (`Reject`) verifies that a recipient is not accepted.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use ecconfigd_api::{ProbeRules, SmtpListener};
@@ -13,6 +14,8 @@ use super::{CheckOutcome, CheckResult, MIN_REPLY_TIMEOUT, ProbeCheck, ProbeRound
 
 /// A reply may take this many times as long as the slowest one of the baseline.
 const SLOWDOWN: u32 = 3;
+/// Other mail servers deliver only to this port, so no other can stand in for it.
+const SMTP_PORT: u16 = 25;
 
 /// The checks that passed before a change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,12 +26,13 @@ pub struct ProbeBaseline {
     pub reply_timeout: Duration,
     /// Whether the site's own probe command passed.
     pub has_command: bool,
-    /// Whether other hosts could reach a listener.
+    /// The listeners that other hosts could reach before the change.
     #[serde(default)]
-    pub was_public: bool,
-    /// Whether the new configuration has listeners, and other hosts can reach none.
+    public: Vec<SocketAddr>,
+    /// A port for inbound mail that the new configuration keeps only on loopback addresses. No session from this node
+    /// can show that.
     #[serde(default)]
-    is_loopback_only: bool,
+    pub hidden_port: Option<u16>,
     /// What they name is checked even if the new configuration drops it.
     rules: ProbeRules,
 }
@@ -56,15 +60,22 @@ impl ProbeBaseline {
             targets,
             reply_timeout,
             has_command: false,
-            was_public: false,
-            is_loopback_only: false,
+            public: Vec::new(),
+            hidden_port: None,
             rules: rules.clone(),
         }
     }
 
-    /// Whether the change shuts out all other hosts. No session from this node can show that.
-    pub fn has_lost_public_listeners(&self) -> bool {
-        self.was_public && self.is_loopback_only
+    /// Notes which of the listeners from before the change other hosts can reach.
+    pub fn note_public(&mut self, listeners: &[SmtpListener]) {
+        let endpoints = listeners.iter().map(|listener| listener.endpoint);
+        self.public = endpoints.filter(|endpoint| !endpoint.ip().is_loopback()).collect();
+    }
+
+    /// Lets the change take ports away from other hosts, as the undo of a mistaken exposure has to.
+    pub fn allow_hiding(&mut self) {
+        self.public.clear();
+        self.hidden_port = None;
     }
 
     /// Whether this check is part of the baseline.
@@ -94,14 +105,19 @@ impl ProbeBaseline {
     /// Drops the listeners and the extensions that the new configuration no longer has, and adds its new listeners.
     pub fn follow_listeners(&mut self, listeners: &[SmtpListener]) {
         if !listeners.is_empty() {
-            self.is_loopback_only =
-                listeners.iter().all(|listener| listener.endpoint.ip().is_loopback());
+            self.hidden_port = self.find_hidden_port(listeners);
         }
         let before = self.targets.clone();
         // Endpoints that the rules name always stay. Otherwise, removing a listener is taken as deliberate, but losing
         // all of them is not.
         if self.rules.endpoints.is_empty() && !listeners.is_empty() {
             self.targets.retain(|target| listener_at(listeners, target.endpoint).is_some());
+        }
+        for new in targets(&self.rules, listeners) {
+            if before.iter().all(|known| known.endpoint != new.endpoint) {
+                let new = self.with_inherited_checks(new, &before, listeners);
+                self.targets.extend(Some(new).filter(|new| !new.checks.is_empty()));
+            }
         }
         for target in &mut self.targets {
             let Some(listener) = listener_at(listeners, target.endpoint) else { continue };
@@ -114,48 +130,80 @@ impl ProbeBaseline {
                 _ => true,
             });
         }
-
-        let mut added = targets(&self.rules, listeners);
-        added.retain(|new| before.iter().all(|known| known.endpoint != new.endpoint));
-        for new in &mut added {
-            // Nothing is known to have worked there, but a closed port did not relay, so it must not begin to.
-            new.checks.retain(|check| {
-                matches!(check, ProbeCheck::Reject(_))
-                    && before.iter().any(|known| known.checks.contains(check))
-            });
-        }
         for old in before {
             if self.targets.iter().all(|kept| kept.endpoint != old.endpoint) {
-                self.keep_recipients(old, &mut added, listeners);
+                self.keep_recipients(old, listeners);
             }
         }
-        self.targets.extend(added.into_iter().filter(|new| !new.checks.is_empty()));
     }
 
-    /// Keeps checking the recipients that only the `removed` listener has accepted: at the `added` one with its port, or
-    /// else where they were, which fails.
-    fn keep_recipients(
-        &mut self,
-        mut removed: ProbeTarget,
-        added: &mut [ProbeTarget],
+    /// A public port that has become loopback-only, if it is the one for SMTP or no public listener is left.
+    fn find_hidden_port(&self, listeners: &[SmtpListener]) -> Option<u16> {
+        let is_loopback = |listener: &SmtpListener| listener.endpoint.ip().is_loopback();
+        self.public.iter().map(SocketAddr::port).find(|&port| {
+            let mut on_port =
+                listeners.iter().filter(|listener| listener.endpoint.port() == port).peekable();
+            let is_hidden = on_port.peek().is_some() && on_port.all(is_loopback);
+            is_hidden && (port == SMTP_PORT || listeners.iter().all(is_loopback))
+        })
+    }
+
+    /// Gives the target for a `new` listener the checks that are known to have passed `before`.
+    fn with_inherited_checks(
+        &self,
+        mut new: ProbeTarget,
+        before: &[ProbeTarget],
         listeners: &[SmtpListener],
-    ) {
-        let receives_mail = |target: &&ProbeTarget| {
-            listener_at(listeners, target.endpoint)
+    ) -> ProbeTarget {
+        let is_predecessor = |old: &&ProbeTarget| {
+            let was_wildcard = self
+                .public
+                .iter()
+                .any(|public| public.ip().is_unspecified() && reachable(*public) == old.endpoint);
+            is_same_service(old.endpoint, new.endpoint)
+                && (was_wildcard || listener_at(listeners, old.endpoint).is_none())
+        };
+        let predecessor = before.iter().find(is_predecessor);
+        // A closed port did not relay, so it must not begin to.
+        new.checks.retain(|check| {
+            matches!(check, ProbeCheck::Reject(_))
+                && before.iter().any(|known| known.checks.contains(check))
+        });
+        let Some(old) = predecessor else { return new };
+
+        let mut checks = old.checks.clone();
+        checks.retain(|check| !matches!(check, ProbeCheck::Reject(_)));
+        checks.append(&mut new.checks);
+        // The mail server may treat another client address differently.
+        let old_client = Some(old.endpoint.ip()).filter(|address| address.is_loopback());
+        ProbeTarget {
+            endpoint: new.endpoint,
+            source: old.source.or(old_client),
+            checks,
+            ..old.clone()
+        }
+    }
+
+    /// Keeps checking the recipients that no other listener accepts in place of the `removed` one, which then fails.
+    fn keep_recipients(&mut self, mut removed: ProbeTarget, listeners: &[SmtpListener]) {
+        let endpoint = removed.endpoint;
+        let can_stand_in = |other: &&ProbeTarget| {
+            if endpoint.port() == SMTP_PORT {
+                // Senders fall back from IPv6 to IPv4, but many have nothing else.
+                return other.endpoint.port() == SMTP_PORT
+                    && (other.endpoint.is_ipv4() || endpoint.is_ipv6());
+            }
+            listener_at(listeners, other.endpoint)
                 .is_none_or(|listener| !is_internal(listener, listeners))
         };
         removed.checks.retain(|check| {
-            let mut others = self.targets.iter().chain(&*added).filter(receives_mail);
+            let mut others = self.targets.iter().filter(can_stand_in);
             matches!(check, ProbeCheck::Accept(_))
                 && !others.any(|other| other.checks.contains(check))
         });
-        if removed.checks.is_empty() {
-            return;
-        }
-        removed.checks.insert(0, ProbeCheck::Greeting);
-        match added.iter_mut().find(|new| new.endpoint.port() == removed.endpoint.port()) {
-            Some(moved) => moved.checks = [&removed.checks[..], &moved.checks].concat(),
-            None => self.targets.push(removed),
+        if !removed.checks.is_empty() {
+            removed.checks.insert(0, ProbeCheck::Greeting);
+            self.targets.push(removed);
         }
     }
 
@@ -169,6 +217,11 @@ impl ProbeBaseline {
     }
 }
 
+/// Whether two endpoints have the same port and address family.
+fn is_same_service(one: SocketAddr, other: SocketAddr) -> bool {
+    one.port() == other.port() && one.is_ipv4() == other.is_ipv4()
+}
+
 #[cfg(test)]
 mod tests {
     use super::ProbeCheck::{Accept, Auth, Greeting, Reject, StartTls};
@@ -178,7 +231,10 @@ mod tests {
 
     fn baseline(options: &str, round: &ProbeRound) -> ProbeBaseline {
         let listeners = parse_listeners("0.0.0.0:25\n127.0.0.1:587").unwrap();
-        ProbeBaseline::new(&rules(options), targets(&rules(options), &listeners), round)
+        let mut baseline =
+            ProbeBaseline::new(&rules(options), targets(&rules(options), &listeners), round);
+        baseline.note_public(&listeners);
+        baseline
     }
 
     fn checks(baseline: &ProbeBaseline) -> Vec<ProbeCheck> {
@@ -257,19 +313,41 @@ mod tests {
         let accept = Accept("c@d".into());
         let relay = Reject("a@b".into());
         let after = |listeners| {
-            let before = round(&[(Greeting, true), (accept.clone(), true), (relay.clone(), true)]);
+            let before = round(&[
+                (Greeting, true),
+                (Auth, true),
+                (accept.clone(), true),
+                (relay.clone(), true),
+            ]);
             let mut baseline = baseline(r#"accept = ( "c@d" ) reject = ( "a@b" )"#, &before);
             baseline.follow_listeners(&parse_listeners(listeners).unwrap());
-            baseline.targets.remove(0)
+            baseline.targets.pop().unwrap()
         };
 
-        let moved = after("192.0.2.1:25");
-        assert_eq!(moved.endpoint.to_string(), "192.0.2.1:25");
-        assert_eq!(moved.checks, [Greeting, accept.clone(), relay.clone()]);
+        for listeners in ["192.0.2.1:25 auth", "127.0.0.1:25\n192.0.2.1:25 auth"] {
+            let moved = after(listeners);
+            assert_eq!(moved.endpoint.to_string(), "192.0.2.1:25");
+            assert_eq!(moved.source.unwrap().to_string(), "127.0.0.1");
+            assert_eq!(moved.checks, [Greeting, Auth, accept.clone(), relay.clone()]);
+        }
+        for listeners in ["0.0.0.0:587", "[::]:25"] {
+            let removed = after(listeners);
+            assert_eq!(removed.endpoint.to_string(), "127.0.0.1:25");
+            assert_eq!(removed.checks, [Greeting, accept.clone()]);
+        }
+    }
 
-        let removed = after("0.0.0.0:587");
-        assert_eq!(removed.endpoint.to_string(), "127.0.0.1:25");
-        assert_eq!(removed.checks, [Greeting, accept.clone()]);
+    #[test]
+    fn port_25_must_not_become_loopback_only() {
+        for (listeners, hidden) in [
+            ("127.0.0.1:25\n0.0.0.0:587", Some(25)),
+            ("127.0.0.1:25\n192.0.2.1:25", None),
+            ("127.0.0.1:10025", None),
+        ] {
+            let mut baseline = baseline("", &round(&[(Greeting, true)]));
+            baseline.follow_listeners(&parse_listeners(listeners).unwrap());
+            assert_eq!(baseline.hidden_port, hidden, "{listeners}");
+        }
     }
 
     #[test]
