@@ -232,3 +232,17 @@ fn change_that_leaves_only_loopback_listeners_is_reverted() {
 
     assert!(!is_kept && printed.contains("only on loopback addresses"), "{printed}");
 }
+
+#[test]
+fn change_that_arrives_while_the_mail_server_is_down_is_probed_once_it_is_up() {
+    for (replies, kept) in [("554 550", "250 550"), ("250 551", "250 551")] {
+        let site = Site::new(PROBE);
+        let _peer = HealthyPeer::of(&site.server);
+        assert!(site.eccfg(&["pull"]).output().unwrap().status.success());
+        assert!(site.update(replies, &[("ECCFG_HEALTH", "false")]).0);
+
+        let printed = text(&site.eccfg(&["pull"]).output().unwrap());
+
+        assert_eq!(site.loaded(), kept, "{printed}");
+    }
+}

@@ -88,7 +88,7 @@ pub fn take_baseline(
 }
 
 /// The listeners that the node's command prints, or else those in the files of `release`.
-fn listeners(
+pub fn listeners(
     context: Context<'_>,
     working_copy: &WorkingCopy,
     release: ReleaseId,

@@ -5,7 +5,7 @@
 use std::fs;
 use std::path::Path;
 
-use ecconfigd_api::{ProbeRules, ReleaseId, SmtpListener};
+use ecconfigd_api::{NodeHealth, ProbeRules, ReleaseId, SmtpListener};
 use ecconfigd_base::files;
 use ecconfigd_base::message::ToMessage;
 use ecconfigd_base::time::unix_now;
@@ -45,6 +45,11 @@ impl ProbeStatus {
         serde_json::from_slice(&fs::read(directory.join(FILE)).ok()?).ok()
     }
 
+    /// What had worked with the release before `release`.
+    fn passed_before(self, release: ReleaseId) -> Option<ProbeBaseline> {
+        if self.release == release { self.expected } else { self.passed }
+    }
+
     /// Whether these results still apply. They expire with the release or the rules, and after [`REPEAT_SECONDS`]
     /// while a check fails or the release is not stable.
     fn is_current(&self, state: &AgentState, now: i64) -> bool {
@@ -61,6 +66,11 @@ impl ProbeStatus {
 /// The checks that failed when they last ran, on one line.
 pub fn failures(state_directory: &Path) -> Option<String> {
     ProbeStatus::load(state_directory)?.failures
+}
+
+/// The checks that passed when they last ran before `release` was installed.
+pub fn passed_before(state_directory: &Path, release: ReleaseId) -> Option<ProbeBaseline> {
+    ProbeStatus::load(state_directory)?.passed_before(release)
 }
 
 /// Runs the checks if that is due, and reports a different result. Logs an error, and then returns false.
@@ -101,7 +111,9 @@ fn examine(
     }
     problems.extend(ProbeCommand::of(context).and_then(|command| command.problem()));
     status.failures = (!problems.is_empty()).then(|| problems.join("; "));
-    status.passed = Some(ProbeBaseline::new(rules, targets, &round));
+    let mut passed = ProbeBaseline::new(rules, targets, &round);
+    passed.note_public(listeners);
+    status.passed = Some(passed);
 }
 
 /// Probes the installed release unless the stored results are current, stores the new ones, and sends a report if
@@ -114,6 +126,11 @@ fn try_refresh(context: Context<'_>) -> Result<(), Error> {
     if state.memory.trial.is_some()
         || previous.as_ref().is_some_and(|status| status.is_current(&state, unix_now()))
     {
+        return Ok(());
+    }
+
+    // Results from a mail server that is down would replace the record of what has worked.
+    if state.memory.health == NodeHealth::Unhealthy && previous.is_some() {
         return Ok(());
     }
 
@@ -141,8 +158,7 @@ fn try_refresh(context: Context<'_>) -> Result<(), Error> {
         time: unix_now(),
         failures: overrides_stanza.then(|| TURNED_OFF.to_owned()),
         passed: None,
-        expected: previous
-            .and_then(|last| if last.release == release { last.expected } else { last.passed }),
+        expected: previous.and_then(|last| last.passed_before(release)),
     };
     if let Some(rules) = &rules {
         match listeners(context, &working_copy, release) {

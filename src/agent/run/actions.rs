@@ -90,7 +90,11 @@ impl Execution<'_> {
             found => found,
         };
         if self.events.health_failure.is_some() {
-            ActionResult::Failed
+            return ActionResult::Failed;
+        }
+        self.events.health_failure = probe::verify_untried(self).err();
+        if self.events.health_failure.is_some() {
+            ActionResult::Rejected
         } else {
             ActionResult::Succeeded
         }

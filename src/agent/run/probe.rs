@@ -3,13 +3,16 @@
 //! The *baseline* lists the checks that passed before a release was loaded, which must keep passing with it. The
 //! *guard* stores that baseline until the release is stable, so that each health check can repeat them.
 
-use ecconfigd_api::{NodeFailure, ProbeRules, ReleaseId};
+use ecconfigd_api::{AssignmentKind, NodeFailure, ProbeRules, ReleaseId};
 use ecconfigd_fleet::probe::ProbeBaseline;
 
 use super::Execution;
 use crate::Error;
 use crate::assignment::CheckedOutFiles;
-use crate::probe::{ProbeGuard, follow_installed_listeners, take_baseline, verify_again};
+use crate::probe::{
+    ProbeGuard, follow_installed_listeners, listeners, status, take_baseline, verify_again,
+    verify_all,
+};
 
 /// The baseline for a trial of `release`. `None` without a `probe` stanza.
 pub(super) fn baseline(
@@ -65,4 +68,22 @@ pub(super) fn verify_guard(run: &Execution<'_>) -> Result<(), Box<NodeFailure>> 
         }
         _ => Ok(()),
     }
+}
+
+/// Probes a release that was installed while the mail server was down, now that it is up.
+pub(super) fn verify_untried(run: &Execution<'_>) -> Result<(), Box<NodeFailure>> {
+    let context = run.update.context;
+    if run.state.memory.is_untried(run.current)
+        && run.response.assignment.kind != AssignmentKind::Held
+        && let Some(rules) = own_rules(run)
+        && let Some(mut baseline) =
+            status::passed_before(&run.working_copy.paths.state, run.current)
+    {
+        baseline.follow_rules(&rules);
+        baseline.follow_listeners(
+            &listeners(context, run.working_copy, run.current).unwrap_or_default(),
+        );
+        verify_all(context, &baseline)?;
+    }
+    Ok(())
 }

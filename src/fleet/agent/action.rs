@@ -5,7 +5,8 @@ use ecconfigd_api::ReleaseId;
 /// What the caller has to do next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AgentAction {
-    /// Run the health check once. The result is `Succeeded` or `Failed`.
+    /// Run the health check once. The result is `Succeeded` or `Failed`, or `Rejected` if the mail server is up but
+    /// fails a probe that passed before the [untried](super::AgentMemory::is_untried) release.
     CheckHealth,
     /// Fetch a release, run the node's check on it, and check it out. The result is `Installed`, `Rejected` or
     /// `Blocked`. Except after `Installed`, the previous files must be in place, also after a crash.

@@ -140,6 +140,15 @@ impl AgentMemory {
             && files.is_newer(release, assignment.stable.id())
     }
 
+    /// Whether `current` was installed without a trial, because the mail server was unhealthy, and there is a release to
+    /// return to.
+    pub fn is_untried(&self, current: ReleaseId) -> bool {
+        self.was_unhealthy
+            && !self.is_recovering
+            && self.installed == Some(current)
+            && self.last_stable.is_some_and(|stable| stable != current)
+    }
+
     /// The release whose failure `release` would repeat, because it has the same change. The result of installing or
     /// adopting `release` is then [`super::ActionResult::Rejected`]. The node must have fetched it.
     pub fn repeated_failure(

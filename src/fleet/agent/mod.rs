@@ -207,7 +207,13 @@ impl AgentRun {
         let previous = std::mem::replace(&mut self.checked_out, current);
         // The actions that install a release share the code below. All others return here.
         let (release, is_trial) = match action {
-            AgentAction::CheckHealth => return self.record_health(memory, files, succeeded),
+            AgentAction::CheckHealth => {
+                if result == ActionResult::Rejected {
+                    memory.was_unhealthy = false;
+                    self.record_mail_server_failure(memory, current);
+                }
+                return self.record_health(memory, files, succeeded);
+            }
             AgentAction::Reload { .. } => return self.record_reload(memory, succeeded),
             AgentAction::Restart | AgentAction::TryWithoutEdits => {
                 memory.reload_pending = before.reload_pending;
