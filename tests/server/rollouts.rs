@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::fixture::{Clone, Report, Server, checked_json, eventually, succeeds, text};
+use crate::fixture::{Clone, Report, Server, checked_json, eventually, fails, succeeds, text};
 use crate::long_poll::LongPoll;
 
 const ROLLOUT: &str = "/subclusters/default/rollout";
@@ -66,6 +66,44 @@ fn start() -> Server {
     eventually("rollouts are enabled", || status(&server)["state"] == "complete");
     ["mta1", "mta2"].into_iter().for_each(|node| report(&server, node, None));
     server
+}
+
+#[test]
+fn subversion_gets_no_revision_that_is_rolling_out_or_stopped() {
+    for (name, has_waves) in [("default", true), ("global", true), ("default", false)] {
+        let mut server = if has_waves { start() } else { Server::start() };
+        report(&server, "mta1", None);
+        let export = |server: &Server| succeeds(server.ecconfigd(&["export-svn", name], ""));
+        let stable = export(&server);
+        assert!(stable.contains(&format!("Revision-number: {}", server.revision(name))));
+        push(&server.git().clone_of(name), "a.conf", "a\n", &[]);
+        assert_eq!(export(&server), stable);
+        if has_waves {
+            report(&server, "mta1", Some(&assignment(&server, "mta1")["release"]));
+            eventually("the rollout stops", || status(&server)["state"] == "stopped");
+            assert_eq!(export(&server), stable);
+        }
+        server.stop();
+        assert_eq!(export(&server), stable);
+    }
+}
+
+#[test]
+fn subversion_gets_nothing_while_subclusters_differ_in_global() {
+    let server = Server::start();
+    server.curl("/subclusters/west").method("PUT");
+    let global = server.git().clone_of("global");
+    global.push_file("ecconfigd.conf", "rollout \"west\" { freeze = yes }\n");
+    report(&server, "mta1", None);
+    global.push_file("a.conf", "a\n");
+    report_of(&server, "mta1", "release", None).send(&server);
+    eventually("default completes", || {
+        assignment(&server, "mta1")["stable"]["global"]["revision"] == 3
+    });
+    for name in ["default", "global"] {
+        let refused = fails(server.ecconfigd(&["export-svn", name], ""));
+        assert!(refused.contains("different revisions of global"), "{refused}");
+    }
 }
 
 #[test]

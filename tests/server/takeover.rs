@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Output;
 
-use crate::fixture::{Options, Server, Svn, ecconfigd, fails, scratch_dir, succeeds};
+use crate::fixture::{Options, Server, Svn, ecconfigd, fails, scratch_dir, succeeds, text};
 
 const SITE: &str = r#"mkdir -p opt/msys/ecelerity/etc var/ecconfigd/{repo,apache}
     echo 'AuthLDAPURL ldap://example.com' >opt/msys/ecelerity/etc/ecconfigd.conf
@@ -65,6 +65,28 @@ fn takeover_preserves_passwords_and_svn_access_permissions() {
     );
     succeeds(takeover(&server.root, &["--finish"]));
     assert!(fails(takeover(&server.root, &["--undo"])).contains("finished"));
+}
+
+#[test]
+#[ignore = "needs Subversion"]
+fn undo_exports_only_stable_revisions() {
+    let prepare = |root: &Path| {
+        old_site(root);
+        succeeds(takeover(root, &[]));
+    };
+    let mut server = Server::with(Options { prepare: Some(prepare), ..Options::default() });
+    let url = format!("https://admin:secret@{}/config", server.address);
+    let git = crate::fixture::Git::new(url, server.certificate());
+    let west = git.clone_of("west");
+    west.push_file("stable.txt", "1\n");
+    git.clone_of("global").push_file("ecconfigd.conf", "rollout { freeze = yes }\n");
+    west.push_file("frozen.txt", "1\n");
+    server.stop();
+    let archive = server.root.join("since.tar");
+    let printed = text(&takeover(&server.root, &["--undo", "--export", archive.to_str().unwrap()]));
+    assert!(printed.contains("omitted revisions 3 to 3 of subcluster west"), "{printed}");
+    let dumps = String::from_utf8_lossy(&fs::read(archive).unwrap()).into_owned();
+    assert!(dumps.contains("stable.txt") && !dumps.contains("frozen.txt"), "{dumps}");
 }
 
 #[test]

@@ -194,6 +194,8 @@ pub(crate) enum HostCommand {
     ///
     /// Prints the revisions since the import. Load them with `svnadmin load`, so that the old server can keep serving
     /// nodes that have not migrated yet.
+    ///
+    /// The dump ends with the last revision whose rollout is complete.
     #[command(after_help = examples(&["ecconfigd export-svn default | svnadmin load /srv/svn/default"]))]
     ExportSvn {
         /// The latest revision that Subversion already has [default: the last imported revision].

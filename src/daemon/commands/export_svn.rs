@@ -1,17 +1,19 @@
 //! `ecconfigd export-svn`, and the export that `takeover --undo` shares with it.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::{BufWriter, IsTerminal, Write, stdout};
 
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::message::Message;
 use ecconfigd_base::{files, print};
-use ecconfigd_replication::stored_secret_keys;
-use ecconfigd_repository::SubclusterName;
+use ecconfigd_git::protocol::Id;
+use ecconfigd_replication::{Cut, stored_secret_keys};
+use ecconfigd_repository::{BOOT, SubclusterName};
 use ecconfigd_subversion::import::{self, SecretHandling, SvnExport};
 
-use super::audit;
-use crate::daemon::args::SecretsAction;
+use super::{audit, local_server};
+use crate::daemon::args::{Args, SecretsAction};
 use crate::daemon::failure::Failure;
 
 /// The file in a repository that records the value of `--secrets`.
@@ -22,11 +24,12 @@ const ACTION_FILE: &str = "svn-export-secrets";
 /// # Errors
 /// If the subcluster or revision does not exist, it has secrets and `secrets` is `None`, or the dump cannot be written.
 pub(super) fn run(
-    layout: &Layout,
+    args: &Args,
     name: &SubclusterName,
     after: Option<u64>,
     secrets: Option<SecretsAction>,
 ) -> Result<(), Failure> {
+    let layout = &args.layout();
     if !layout.repositories().join(name.as_str()).exists() {
         return Err(Failure::usage(format!("subcluster \"{name}\" does not exist")));
     }
@@ -36,7 +39,8 @@ pub(super) fn run(
                 .hint("redirect it to a file, or pipe it to `svnadmin load`"),
         ));
     }
-    let export = prepare(layout, name.as_str(), after, secrets)?;
+    let stable = stable_commit(&local_server::cut(args)?, name.as_str())?;
+    let export = prepare(layout, name.as_str(), after, stable, secrets)?;
     if let Some(action) = secrets {
         ensure_same_action(layout, name, action)?;
     }
@@ -77,11 +81,37 @@ fn ensure_same_action(
     }
 }
 
-/// Selects the revisions of a subcluster after `after`, and decrypts or omits their secrets. Writes nothing.
+/// The last commit of a subcluster that Subversion may get. Its nodes all install the newest revision and never revert,
+/// so that must be one whose rollout is complete. `None` if no server has run here, so that nothing was held back.
+pub(super) fn stable_commit(cut: &Cut, name: &str) -> Result<Option<Id>, Failure> {
+    if let Some(cause) = &cut.lost_log {
+        return Err(Failure::data(
+            Message::new("cannot determine which revisions are stable").detail(cause),
+        ));
+    }
+    let Some(state) = &cut.state else { return Ok(None) };
+    let stable = |subcluster: &str| state.overrides_of(subcluster).rollout?.stable();
+
+    // Subversion has one `global` for all subclusters, so some would get it too early, or get half of a change.
+    let releases = state.subcluster_names().filter_map(|subcluster| stable(subcluster));
+    let globals: BTreeSet<u64> = releases.map(|release| release.global.revision).collect();
+    if globals.len() > 1 {
+        return Err(Failure::temporary(
+            Message::new("cannot export while subclusters run different revisions of global")
+                .note("complete or revert the changes that are rolling out, and try again")
+                .hint("to list them, run `eccfg changes`"),
+        ));
+    }
+    // A subcluster gets a stable release before it accepts its first commit.
+    Ok(Some(stable(name).map_or_else(|| state.value_of(name, BOOT), |release| release.own.commit)))
+}
+
+/// Selects a subcluster's revisions after `after` and up to `stable`, and decrypts or omits secrets. Writes nothing.
 pub(super) fn prepare(
     layout: &Layout,
     name: &str,
     after: Option<u64>,
+    stable: Option<Id>,
     secrets: Option<SecretsAction>,
 ) -> Result<SvnExport, Failure> {
     let keys;
@@ -93,7 +123,8 @@ pub(super) fn prepare(
             SecretHandling::Decrypt(&keys)
         }
     };
-    let prepared = SvnExport::prepare(&layout.repositories().join(name), after, handling);
+    let repository = layout.repositories().join(name);
+    let prepared = SvnExport::prepare(&repository, after, stable.map(Into::into), handling);
     prepared.map_err(|error| match error {
         import::Error::HasSecrets(_) => Failure::usage(
             Message::new(format!("cannot export subcluster {name}, because it has secrets"))

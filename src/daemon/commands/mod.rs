@@ -83,7 +83,7 @@ pub(super) fn run(
         }
         HostCommand::ImportSvn(options) => printer.set_result(import_svn::import(args, options)?),
         HostCommand::ExportSvn { after, secrets, name } => {
-            export_svn::run(layout, name, *after, *secrets)?
+            export_svn::run(args, name, *after, *secrets)?
         }
         HostCommand::Takeover(options) => printer.set_result(takeover::run(args, options)?),
         HostCommand::Token { command: Some(command), .. } => {

@@ -26,10 +26,12 @@ pub struct SvnExport {
     tag: Option<ImportTag>,
     /// The tree of the last imported revision.
     imported_tree: Option<Oid>,
-    /// All revisions since the import, oldest first.
+    /// The stable revisions since the import, oldest first.
     revisions: Vec<ExportedRevision>,
     /// The last revision that Subversion has.
     after: u64,
+    /// The revisions that are left out, because they follow the stable one.
+    unstable: RangeInclusive<u64>,
     /// The secrets that the exported revisions have and that the dump lacks.
     omitted: BTreeSet<String>,
 }
@@ -42,7 +44,8 @@ struct ExportedRevision {
 }
 
 impl SvnExport {
-    /// Selects the revisions that follow `after` (default: the last imported one).
+    /// Selects the revisions that follow `after` (default: the last imported one), up to the commit `stable` (default:
+    /// the newest one). Selects none if `stable` is not among the commits since the import.
     ///
     /// # Errors
     /// [`Error::Rejected`] if loading the dump into the old repository would not preserve the revision numbers, and
@@ -50,6 +53,7 @@ impl SvnExport {
     pub fn prepare(
         repository: &Path,
         after: Option<u64>,
+        stable: Option<Oid>,
         secrets: SecretHandling<'_>,
     ) -> Result<Self, Error> {
         let repository = Repository::open_bare(repository)?;
@@ -58,7 +62,7 @@ impl SvnExport {
         let tag = ImportTag::read(&repository)?;
         let first = tag.as_ref().map_or(0, |tag| tag.revision);
         let imported = tag.as_ref().map(|tag| tag.commit);
-        let commits = commits_since(&repository, imported)?;
+        let mut commits = commits_since(&repository, imported)?;
         let after = after.unwrap_or(first);
         let newest = first + commits.len() as u64;
         if !(first..=newest).contains(&after) {
@@ -70,6 +74,12 @@ impl SvnExport {
                 .into(),
             ));
         }
+        if let Some(stable) = stable {
+            let position = commits.iter().position(|commit| *commit == stable);
+            commits.truncate(position.map_or(0, |index| index + 1));
+        }
+        let last = first + commits.len() as u64;
+        let unstable = last + 1..=newest;
         let tree_of = |commit| repository.find_commit(commit).map(|commit| commit.tree_id());
         let imported_tree = imported.map(tree_of).transpose()?;
 
@@ -85,23 +95,28 @@ impl SvnExport {
                 // How to remove a secret from Subversion depends on how it got there.
                 SecretHandling::Refuse => number >= after,
                 SecretHandling::Omit => number > after,
-                // The key of an older revision may have been destroyed, and nodes need only the newest one.
-                SecretHandling::Decrypt(_) => number == newest,
+                // The key of an older revision may have been destroyed, and nodes need only the last one.
+                SecretHandling::Decrypt(_) => number == last,
             };
-            if is_relevant && after < newest {
+            if is_relevant && after < last {
                 omitted.extend(filtered.omitted);
             }
         }
         match secrets {
             SecretHandling::Refuse if !omitted.is_empty() => Err(Error::HasSecrets(omitted)),
             SecretHandling::Decrypt(_) if !omitted.is_empty() => Err(Error::Undecryptable(omitted)),
-            _ => Ok(Self { repository, tag, imported_tree, revisions, after, omitted }),
+            _ => Ok(Self { repository, tag, imported_tree, revisions, after, unstable, omitted }),
         }
     }
 
     /// The numbers of the revisions in the dump.
     pub fn revisions(&self) -> RangeInclusive<u64> {
         self.after + 1..=self.revisions.last().map_or(self.after, |newest| newest.number)
+    }
+
+    /// The numbers of the revisions that are left out, because they follow the stable one.
+    pub fn unstable_revisions(&self) -> RangeInclusive<u64> {
+        self.unstable.clone()
     }
 
     /// The paths of the secrets that [`SecretHandling::Omit`] leaves out.

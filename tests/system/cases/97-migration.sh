@@ -47,6 +47,9 @@ old_commit() { # TEXT
 new_commit() { # HOST TEXT
     eccfg_at "$1" pull && write "$1" default/ecelerity.conf "$2" && eccfg_at "$1" commit --message "$2" default/ecelerity.conf
 }
+is_exportable() { # HOST REVISION
+    at "$1" in_host /usr/lib/ecconfigd/ecconfigd export-svn default | grep -ax "Revision-number: $2"
+}
 programs() {
     at manager original_files | grep -v -e /var/ecconfigd/ -e /opt/msys/ecelerity/etc/
 }
@@ -105,6 +108,7 @@ check_code 64 "an undo that would lose a revision is rejected" at manager in_hos
 check "a server starts on a node" at mta1 in_host systemctl start ecconfigd
 check_within 20 "that server responds" at mta1 responds
 at mta1 in_host install -o ecuser -m 600 /dev/null /var/ecconfigd/logins
+check_within 60 "the new revision becomes stable" is_exportable manager 6
 section "Undo the migration"
 check_same "$WORK/programs" "the original's programs are restored" programs
 check_output 'revision 6' "the original has the new revision" at mta1 old_svn update "$conf"
@@ -118,6 +122,8 @@ check "the new host is a node of its own server" at config2 sh_in_host \
     "echo '$old_secret' | /usr/lib/ecconfigd/ecconfigd passwd --force admin"
 check "the new host has a working copy" eccfg_at config2 bootstrap --singlenode
 check "the new host accepts a commit" new_commit config2 fourth
+check "its node confirms that commit" eccfg_at config2 pull
+check_within 60 "that commit becomes stable" is_exportable config2 7
 section "Migrate nodes gradually" 03
 check_output 'revision 7' "an old node gets it with svn update" at mta2 old_svn update "$conf"
 check "the old node has the file" has mta2 fourth

@@ -7,7 +7,7 @@ use ecconfigd_base::files::{self, ActingAsOwner, AtomicFile};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::print;
-use ecconfigd_replication as replication;
+use ecconfigd_replication::{self as replication, Cut};
 use ecconfigd_subversion::import::{self, SvnExport};
 use ecconfigd_subversion::takeover::TakeoverRecord;
 
@@ -46,7 +46,7 @@ pub(super) fn undo(
         ));
     }
     // Fail before the server is stopped, if the commits cannot be exported.
-    dumps_to_export(layout, &record, options)?;
+    check_exportable(layout, &record, options)?;
 
     switch(layout, "stop")?;
     if lock::server_address(layout).is_some() {
@@ -85,25 +85,48 @@ pub(super) fn undo(
     Ok(())
 }
 
+/// Does not depend on the running server, which may be the reason for the undo.
+fn check_exportable(
+    layout: &Layout,
+    record: &TakeoverRecord,
+    options: &LaterCommits<'_>,
+) -> Result<(), Failure> {
+    let _owner = act_as_service(layout)?;
+    for subcluster in changed_subclusters(layout, record, options)? {
+        export_svn::prepare(layout, &subcluster, None, None, options.secrets)?;
+    }
+    Ok(())
+}
+
+/// The server must be stopped.
 fn dumps_to_export(
     layout: &Layout,
     record: &TakeoverRecord,
     options: &LaterCommits<'_>,
 ) -> Result<Vec<Dump>, Failure> {
-    if options.force {
+    let _owner = act_as_service(layout)?;
+    let subclusters = changed_subclusters(layout, record, options)?;
+    if subclusters.is_empty() {
         return Ok(Vec::new());
     }
-    let subclusters = changed_subclusters(layout, record, options.export.is_some())?;
-    prepare_dumps(layout, subclusters, options.secrets)
+    let cut = Cut::of_stopped(layout).map_err(Failure::data)?;
+    let prepare = |subcluster: String| {
+        let stable = export_svn::stable_commit(&cut, &subcluster)?;
+        let export = export_svn::prepare(layout, &subcluster, None, stable, options.secrets)?;
+        Ok(Dump { subcluster, export })
+    };
+    subclusters.into_iter().map(prepare).collect()
 }
 
 /// The subclusters with new revisions. Fails if there are any and they are not being exported.
 fn changed_subclusters(
     layout: &Layout,
     record: &TakeoverRecord,
-    is_exported: bool,
+    options: &LaterCommits<'_>,
 ) -> Result<Vec<String>, Failure> {
-    let _owner = act_as_service(layout)?;
+    if options.force {
+        return Ok(Vec::new());
+    }
     let names = record.changed(layout).map_err(|error| {
         Failure::system(
             error
@@ -111,7 +134,7 @@ fn changed_subclusters(
                 .hint("to skip the check for new commits, run `ecconfigd takeover --undo --force`"),
         )
     })?;
-    if names.is_empty() || is_exported {
+    if names.is_empty() || options.export.is_some() {
         return Ok(names);
     }
     Err(Failure::usage(
@@ -135,19 +158,6 @@ struct Dump {
     export: SvnExport,
 }
 
-fn prepare_dumps(
-    layout: &Layout,
-    subclusters: Vec<String>,
-    secrets: Option<SecretsAction>,
-) -> Result<Vec<Dump>, Failure> {
-    let _owner = act_as_service(layout)?;
-    let prepare = |subcluster: String| {
-        let export = export_svn::prepare(layout, &subcluster, None, secrets)?;
-        Ok(Dump { subcluster, export })
-    };
-    subclusters.into_iter().map(prepare).collect()
-}
-
 fn write_archive(
     layout: &Layout,
     dumps: Vec<Dump>,
@@ -158,7 +168,18 @@ fn write_archive(
     let owner = act_as_service(layout)?;
     for dump in dumps {
         export_svn::report_secrets(layout, &dump.subcluster, &dump.export, secrets);
-        add_dump(layout, dump, &mut archive)?;
+        let unstable = dump.export.unstable_revisions();
+        if !unstable.is_empty() {
+            print::warning(format_args!(
+                "omitted revisions {} to {} of subcluster {}, whose rollout is not complete",
+                unstable.start(),
+                unstable.end(),
+                dump.subcluster
+            ));
+        }
+        if !dump.export.revisions().is_empty() {
+            add_dump(layout, dump, &mut archive)?;
+        }
     }
     // The archive is the caller's, and the service user may not be allowed to rename it.
     drop(owner);
