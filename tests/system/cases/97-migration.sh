@@ -129,8 +129,13 @@ check_output 'revision 7' "an old node gets it with svn update" at mta2 old_svn 
 check "the old node has the file" has mta2 fourth
 check_output 'has moved' "the old server rejects commits" at mta2 old_svn mkdir --message No "$url/default/boot/no"
 
+check "the first node is up to date" at mta1 old_svn update "$conf"
+at mta1 sh_in_host "echo '# local' >>$conf/default/ecelerity.conf"
 switch_over
-check_within 30 "after the second takeover nodes follow again" has mta1 fourth
+check_within 30 "after the second takeover nodes follow again" has manager fourth
+check "the first node keeps its local edit" has mta1 local
+check "another node pulls" eccfg_at mta2 pull
+check_code 1 "the reload test has not committed that edit" has mta2 local
 check "a server starts on that node again" at mta1 in_host systemctl start ecconfigd
 at mta1 in_host systemctl stop ecconfigd.socket ecconfigd
 section "Finish the migration"
