@@ -7,6 +7,8 @@
 
 new_secret=a-new-one-for-everybody
 stolen=$WORK/stolen
+# eccfg looks for the home directory below its --root.
+laptop_config=/root/laptop/root/laptop/.config
 
 # The intruder has an administrator's password, a member's key, and another server.
 admit_rogue_server() {
@@ -97,6 +99,9 @@ check "the intruder adds a node from a stolen laptop" at cm2 add_node evil3 "$la
 check_equal "cm1 cm2 cm3 evil1 evil3" "$(at cm2 node_keys)" "the intruder's nodes have keys"
 check "an administrator logs in on another laptop" at cm1 on_laptop login --username admin --password "$secret" \
     --fingerprint "$(at cm1 fingerprint)" cm1
+check "that laptop also logs in to cm3" at cm1 on_laptop login --username admin --password "$secret" \
+    --fingerprint "$(at cm3 fingerprint)" cm3
+stolen_pin=$(at cm1 in_host grep -o '^sha256//[^ ]*' "$laptop_config/eccfg/servers/cm3:2027/trust")
 check "the intruder admits a server" at cm1 admit_rogue_server
 at cm3 steal_key
 check "the intruder has cm3's key" at cm1 opens_with_stolen_key
@@ -155,8 +160,10 @@ check "cm1's node stores the new password" at cm1 block 7 "$new_secret-2"
 check "cm1's node pulls with it" at cm1 pulls
 fill_in_fingerprint 8 "$(at cm1 fingerprint)"
 sed -i 's|^eccfg|HOME=/root/laptop /opt/msys/ecelerity/bin/eccfg --root /root/laptop|' "$blocks/08"
+sed -i "1i XDG_CONFIG_HOME=$laptop_config" "$blocks/08"
 check "the other laptop logs in again" at cm1 block 8 "$new_secret"
 check "it works with the new key" at cm1 on_laptop token list
+check_code 1 "it trusts the stolen key under no name" at cm1 in_host grep -rF "$stolen_pin" "$laptop_config"
 check "review the changes" at cm1 block 9 "$new_secret" "$new_secret"
 last_output_has 'of the intruder' >"$WORK/log" || true
 check "the log shows the intruder's commit" test -s "$WORK/log"
