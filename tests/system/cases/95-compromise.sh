@@ -77,6 +77,8 @@ read_continuously() {
 
 three_members
 check_equal "[]" "$(at cm1 curl_as admin "$server/nodes")" "the guide creates no node that a rollout would wait for"
+check_output 'msgc_server.conf' "a server that is no node shows the log of global" at cm1 sh_in_host \
+    "ECCFG_PASSWORD='$secret' /opt/msys/ecelerity/bin/$(grep '^eccfg .* log .*global' ../../docs/security.md)"
 check "cm1: it is also a node" at cm1 become_node
 for host in cm2 cm3; do
     check "$host: it is also a node" at "$host" become_node cm1
