@@ -70,6 +70,10 @@ pub enum AgentEvent<'a> {
     DuravipNotAnnounced(&'a NodeFailure),
     /// The mail server is about to be restarted.
     Restarting,
+    /// The first load has failed, so the restore command runs.
+    Restoring,
+    /// The restore command has failed.
+    RestoreFailed(&'a NodeFailure),
     /// A change takes effect only after a restart of the mail server.
     RestartNeeded { reason: &'a str },
     /// It could not be determined whether a change needs a restart.

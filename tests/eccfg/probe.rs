@@ -86,6 +86,28 @@ fn open_relay_is_reverted_unless_the_check_is_removed() {
 }
 
 #[test]
+fn new_node_keeps_its_own_configuration_until_a_release_passes() {
+    let mut site = Site::new(PROBE);
+    let _peer = HealthyPeer::of(&site.server);
+    let loaded = site.node.etc("loaded");
+    site.clone.push_file("a.conf", "451 550");
+    let _first = std::mem::replace(&mut site.node, Machine::named(&site.server, "mta2"));
+    let reload = format!("cp {} {}", site.node.conf.join("a.conf").display(), loaded.display());
+    let restore = format!("printf '250 550 OWN' >{}", loaded.display());
+    let pull_loads = |expected: &str| {
+        let variables = [("ECCFG_RELOAD", &reload), ("ECCFG_RESTORE", &restore)];
+        let output = site.eccfg(&["pull"]).envs(variables).output().unwrap();
+        assert_eq!(fs::read_to_string(&loaded).unwrap(), expected, "{}", text(&output));
+    };
+
+    // The revision of the bootstrap has never run here, so it is no safe way back.
+    site.clone.push_file("b.conf", "");
+    pull_loads("250 550 OWN");
+    site.clone.push_file("a.conf", "250 554");
+    pull_loads("250 554");
+}
+
+#[test]
 fn check_that_failed_before_is_only_reported_until_it_passes() {
     let site = Site::new(r#"probe { accept = ( "other@example.com" ) }"#);
     site.clone.push_file("a.conf", "250 554");

@@ -63,7 +63,7 @@ class Adoption(Fleet):
         run("postfix", "start")
         node = ROOT / "fresh"
         command = f"{EXAMPLE}/eccfg-postfix -w {node / ETC}/conf"
-        for action in "check", "reload", "health", "listeners":
+        for action in "check", "reload", "restore", "health", "listeners":
             append(node / ETC / "environment", f'ECCFG_{action.upper()}="{command} {action}"')
         self.bootstrap("fresh")
         self.eccfg("commit", "--add-all", "--message", f"Adopt {site}")

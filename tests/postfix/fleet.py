@@ -104,7 +104,7 @@ class Node:
 
     def start(self, bootstrap, rate):
         command = f"{EXAMPLE}/eccfg-postfix -c {self.instance}/etc -w {self.root / ETC}/conf"
-        for action in "check", "reload", "health", "metrics", "listeners":
+        for action in "check", "reload", "restore", "health", "metrics", "listeners":
             append(self.root / ETC / "environment", f'ECCFG_{action.upper()}="{command} {action}"')
         append(self.root / ETC / "environment", "\n".join(self.environment))
         bootstrap(self.name)

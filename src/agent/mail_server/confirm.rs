@@ -34,6 +34,8 @@ use crate::{AgentEvent, Context, Error};
 pub const HEALTH_VARIABLE: &str = "ECCFG_HEALTH";
 /// The command that restarts the mail server. It has no default.
 pub const RESTART_VARIABLE: &str = "ECCFG_RESTART";
+/// The command that restores the configuration that the mail server had before its first release. It has no default.
+const RESTORE_VARIABLE: &str = "ECCFG_RESTORE";
 /// Holds the boot ID at the last automatic update.
 const BOOT_FILE: &str = "boot-id";
 /// An empty file whose modification time is that of the last health check. Setting it needs no disk space and no sync.
@@ -81,6 +83,7 @@ pub struct MailServer<'a> {
     /// The console's `version`, which is the default health check.
     version: Option<String>,
     restart: Option<String>,
+    restore: Option<String>,
     loaded_at: Cell<Option<SystemTime>>,
 }
 
@@ -91,11 +94,32 @@ impl<'a> MailServer<'a> {
         let health = configured_command(context, HEALTH_VARIABLE)?;
         let version = installed_console_command(context, VERSION_REQUEST)?;
         let restart = configured_command(context, RESTART_VARIABLE)?;
-        Ok(Some(Self { context, reload, health, version, restart, loaded_at: Cell::default() }))
+        let restore = configured_command(context, RESTORE_VARIABLE)?;
+        Ok(Some(Self {
+            context,
+            reload,
+            health,
+            version,
+            restart,
+            restore,
+            loaded_at: Cell::default(),
+        }))
     }
 
     pub fn can_restart(&self) -> bool {
         self.restart.is_some()
+    }
+
+    pub fn can_restore(&self) -> bool {
+        self.restore.is_some()
+    }
+
+    /// Runs the restore command, if there is one.
+    pub fn restore(&self) -> Result<(), Box<NodeFailure>> {
+        let Some(line) = &self.restore else { return Ok(()) };
+        self.context.emit(AgentEvent::Restoring);
+        let result = ShellCommand::new(self.context, "restore", line).run(has_succeeded);
+        result.map(drop).map_err(|failure| failure.at_stage(FailureStage::Reload))
     }
 
     /// Has the mail server load the checked-out files. Each reload is killed after `time_limit`.

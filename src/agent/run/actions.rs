@@ -64,6 +64,9 @@ impl Execution<'_> {
             }
         };
 
+        if self.state.memory.trial.is_some() && result == Some(ActionResult::Failed) {
+            recovery::undo_first_load(self);
+        }
         // Taken after a failure too, or the next trial would reuse this release's baseline.
         let baseline = self.events.baseline.take();
         if matches!(result, Some(ActionResult::Installed { .. })) {

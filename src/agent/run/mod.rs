@@ -240,6 +240,7 @@ impl Execution<'_> {
         let request = AgentRequest {
             has_mail_server: self.commands.mail_server.is_some(),
             can_restart: self.commands.mail_server.as_ref().is_some_and(MailServer::can_restart),
+            can_restore: self.commands.mail_server.as_ref().is_some_and(MailServer::can_restore),
             is_confirmed: false,
             retries: self.update.mode.retries_rejected,
             is_offline: self.remote.is_none(),
@@ -276,6 +277,9 @@ impl Execution<'_> {
         recovery::record_working_edits(self);
 
         explain_interrupted_trial(self);
+        if self.stored.memory.trial.is_some() {
+            recovery::undo_first_load(self);
+        }
         Ok(run)
     }
 

@@ -177,6 +177,16 @@ pub(super) fn restart_if_dead(run: &mut Execution<'_>) -> Result<ActionResult, E
     Ok(ActionResult::Succeeded)
 }
 
+/// After a failed or interrupted trial, gives the mail server its own configuration back if it has run no release.
+pub(super) fn undo_first_load(run: &Execution<'_>) {
+    if run.state.memory.installed.is_none()
+        && let Some(mail_server) = &run.commands.mail_server
+        && let Err(failure) = mail_server.restore()
+    {
+        run.update.context.emit(AgentEvent::RestoreFailed(&failure));
+    }
+}
+
 /// Records whether the installed release needs frequent health checks, and until when if the node loses the servers.
 pub(super) fn update_health_monitoring(run: &mut Execution<'_>) {
     let files = CheckedOutFiles::new(run.working_copy, run.current);

@@ -163,6 +163,10 @@ impl AgentRun {
         outcome: AgentOutcome,
     ) -> bool {
         let current = files.current();
+        // No release has worked here yet, not even the stable one.
+        if self.runs_own_configuration(memory) {
+            return false;
+        }
         // Without a server, a node changes its files only to revert.
         if self.request.is_offline {
             return true;
@@ -282,6 +286,11 @@ impl AgentRun {
     /// Whether `release` is not the stable one. Never true on a held node, which must not fall back from its pin.
     fn is_unproven(&self, release: ReleaseId) -> bool {
         release != self.assignment.stable.id() && !self.is_held()
+    }
+
+    /// Whether the mail server still runs the configuration that it had before its first release.
+    pub(super) fn runs_own_configuration(&self, memory: &AgentMemory) -> bool {
+        self.request.can_restore && memory.installed.is_none()
     }
 
     fn is_held(&self) -> bool {

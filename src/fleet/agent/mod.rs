@@ -57,6 +57,9 @@ pub struct AgentRequest {
     pub has_mail_server: bool,
     /// Whether the node has a command to restart it.
     pub can_restart: bool,
+    /// Whether the mail server has a configuration of its own, which the caller restores if a trial fails before any
+    /// release is installed.
+    pub can_restore: bool,
     /// Whether a majority of the servers has confirmed that the assignment is current, or the user allows an older one.
     pub is_confirmed: bool,
     /// `eccfg pull --retry`: whether to try failed releases again.
@@ -369,7 +372,9 @@ impl AgentRun {
         memory.recovery_runs = 0;
         let worked =
             memory.installed.filter(|installed| *installed != release).or(memory.last_stable);
-        if let Some(before) = worked {
+        if let Some(before) = worked
+            && !self.runs_own_configuration(memory)
+        {
             let changes = &mut memory.failed_changes;
             changes.push(FailedChange { before, after: release, attempt: self.assignment.attempt });
             keep_last(changes, MAX_FAILURES);
