@@ -3,7 +3,7 @@
 //! An announcement sends the ID of this server's log to a member, which responds with its member list. Repeating it
 //! changes nothing, so it also serves to query that list.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -62,7 +62,7 @@ pub async fn announce_loop(local: Arc<Member>) {
     // A membership counts only once it is applied. Until then, only the members that this server has learned of may
     // replicate to it.
     while !state.is_member() {
-        let mut responses = announce_to_all(&local).await;
+        let mut responses = Vec::from_iter(announce_to_all(&local).await.into_values());
         // Members that do not recognize this server's key return an empty list.
         responses.retain(|members| !members.is_empty());
         let has_response = !responses.is_empty();
@@ -129,15 +129,23 @@ pub async fn detect_removal_loop(local: Arc<Member>) {
     }
 }
 
-/// Whether at least half of the other members respond and none of them lists this server. A lagging member may not
-/// know this server yet, so one response that lists it disproves the removal. Returns `None` if too few respond.
+/// Whether enough voters respond and no member lists this server. A lagging member may not know this server yet, so one
+/// response that lists it disproves the removal. Returns `None` if too few respond.
 async fn query_removal(local: &Arc<Member>) -> Option<bool> {
-    let others = local.machine.peers.others(&local.machine.state.members()).count();
+    let applied = local.machine.state.current().membership.clone();
     let responses = announce_to_all(local).await;
-    if responses.iter().flatten().any(|member| member.key == local.key) {
+    if responses.values().flatten().any(|member| member.key == local.key) {
         return Some(false);
     }
-    (!responses.is_empty() && 2 * responses.len() >= others).then_some(true)
+    let responders = applied.nodes().filter(|(_, member)| responses.contains_key(&member.key));
+    let responders = responders.map(|(id, _)| *id).collect();
+    overlaps_every_quorum(&responders, applied.membership().get_joint_config()).then_some(true)
+}
+
+/// Whether one of these members must have received the committed membership with these sets of voters. Any number of
+/// learners can have missed it, and so can a minority of the voters.
+fn overlaps_every_quorum(members: &BTreeSet<u64>, voter_sets: &[BTreeSet<u64>]) -> bool {
+    voter_sets.iter().any(|voters| 2 * voters.intersection(members).count() >= voters.len())
 }
 
 /// Queries the known members for the current membership whenever an unknown key is rejected. While this server was
@@ -183,20 +191,23 @@ pub async fn accept_announcement(local: &Member, key: String, id: u64) -> Result
     }
 }
 
-/// Announces this server to all known members in parallel. Returns the member list from each response.
-async fn announce_to_all(local: &Arc<Member>) -> Vec<Vec<MemberInfo>> {
+/// Announces this server to all known members in parallel. Returns each member list, by its sender's key.
+async fn announce_to_all(local: &Arc<Member>) -> BTreeMap<String, Vec<MemberInfo>> {
     let known = local.machine.state.members();
     let mut requests = Vec::new();
     for member in local.machine.peers.others(&known) {
         let member = member.clone();
         let local = local.clone();
-        requests.push(tokio::spawn(async move { announce_to(&local, &member).await }));
+        requests.push(tokio::spawn(async move {
+            let members = announce_to(&local, &member).await?;
+            Some((member.key, members))
+        }));
     }
 
-    let mut responses = Vec::new();
+    let mut responses = BTreeMap::new();
     for request in requests {
-        if let Ok(Some(members)) = request.await {
-            responses.push(members);
+        if let Ok(Some((key, members))) = request.await {
+            responses.insert(key, members);
         }
     }
     responses
@@ -284,6 +295,15 @@ mod tests {
             };
             timeout(Duration::from_secs(60), is_serving).await.unwrap();
         });
+    }
+
+    #[test]
+    fn members_that_may_all_lag_do_not_prove_a_removal() {
+        let three = [BTreeSet::from([1, 2, 3])];
+        assert!(!overlaps_every_quorum(&[2].into(), &three));
+        assert!(!overlaps_every_quorum(&[2, 4, 5].into(), &three), "learners do not count");
+        assert!(overlaps_every_quorum(&[2, 3].into(), &three));
+        assert!(overlaps_every_quorum(&[2].into(), &[[1, 2].into()]));
     }
 
     #[test]
