@@ -99,3 +99,19 @@ fn missing_objects_are_requested_until_a_member_returns() {
     assert_eq!(machines.read(1, "default/boot/some.conf"), "x\n");
     machines.assert_same("default");
 }
+
+#[test]
+fn member_is_not_removed_if_commits_would_depend_on_a_stuck_one() {
+    let machines = Machines::cluster(3);
+    let (stuck, _lock) = stuck_follower(&machines);
+    eventually("it is stuck", || {
+        machines.curl(stuck, "/readyz").send().text().starts_with("stuck")
+    });
+    let leader = machines.leader();
+    let remove = |number: usize| {
+        machines.ecconfigd(leader, &["members", "remove", &machines.all[number].name])
+    };
+    let output = fails(remove(3 - leader - stuck));
+    assert!(output.contains("able to write"), "{output}");
+    succeeds(remove(stuck));
+}

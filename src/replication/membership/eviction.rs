@@ -66,8 +66,8 @@ pub(super) async fn precheck(local: &Member, command: &Command) -> Result<(), Er
         Error::RejectedMembership(
             Message::new(format!("the cluster cannot work without {name}\n{reason}"))
                 .note(format!("nothing was changed, so {name} is still a member"))
-                .hint("first start or remove the members that are down, or add a member")
-                .hint("to see which members are down, run `ecconfigd members` on a server"),
+                .hint("first start, repair or remove the unhealthy members, or add a member")
+                .hint("to see which members are unhealthy, run `ecconfigd members` on a server"),
         )
     })
 }

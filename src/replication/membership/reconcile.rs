@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ecconfigd_api::Impairment;
 use ecconfigd_base::tunable::Tunable;
 use ecconfigd_momentum::peers::Peer;
 use openraft::ChangeMembers;
@@ -84,7 +85,7 @@ async fn reconcile_once(
     let wanted = checks.confirm(&local.machine.peers, wanted, &view.members).await;
     match next_step(&wanted, &view) {
         Some(step) => take_step(local, step).await.map_err(|reason| {
-            format!("{reason}; start any members that are down, or correct global/msgc_server.conf (or mbus.conf)")
+            format!("{reason}; start or repair any members that are down, or correct global/msgc_server.conf (or mbus.conf)")
         }),
         None => Ok(()),
     }
@@ -101,8 +102,8 @@ pub(super) async fn lock_membership(local: &Member) -> Result<MutexGuard<'_, ()>
     Ok(guard)
 }
 
-/// Fails unless a majority of these voters responds, including one that serves clients. Otherwise nobody could commit
-/// a correction.
+/// Fails unless a majority of these voters responds and can write, including one that serves clients. Otherwise nobody
+/// could commit a correction.
 pub(super) async fn require_working_voters(
     local: &Member,
     voters: &BTreeSet<u64>,
@@ -117,12 +118,15 @@ pub(super) async fn require_working_voters(
     if voters.contains(&local.id) {
         statuses.push(local.own_status());
     }
+    statuses.retain(|status| {
+        !matches!(status.public.impairment, Some(Impairment::DiskFull | Impairment::Stuck))
+    });
 
     if voters.is_empty() {
         Err("no voter would remain".into())
     } else if 2 * statuses.len() <= voters.len() {
         Err(format!(
-            "only {} of the {} voting members would be reachable, which is not a majority",
+            "only {} of the {} voting members would be reachable and able to write, which is not a majority",
             statuses.len(),
             voters.len(),
         ))
