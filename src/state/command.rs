@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::waiting::{MAX_CONTRIBUTIONS, MAX_RETAINED, MAX_WAITING};
 use crate::{
-    ApiTokenChange, ChangeTransition, JoinTokenChange, NodeKeyChange, NodeKeyRejection,
-    OutboxChange, Overrides, Refs, SubclusterChange,
+    ApiTokenChange, ChangeTransition, JoinTokenChange, NodeKeyChange, NodeKeyRejection, Operation,
+    Origin, OutboxChange, Overrides, Refs, SubclusterChange,
 };
 
 /// A change that every member applies.
@@ -121,6 +121,16 @@ impl Command {
             | Self::AnnounceMember { .. } => IMPLICIT_FORMAT,
             Self::RaiseFormat { format } => *format,
         }
+    }
+
+    /// The subclusters that this command creates, other than by undeleting them.
+    pub fn new_subclusters(&self) -> impl Iterator<Item = &str> {
+        self.subcluster_changes().iter().filter_map(|change| match &change.change {
+            Operation::Create(creation) if creation.origin != Some(Origin::Undeleted) => {
+                Some(change.subcluster.as_str())
+            }
+            _ => None,
+        })
     }
 
     /// The changes of a [`Command::ChangeSubclusters`]; empty for other commands.

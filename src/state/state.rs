@@ -24,8 +24,6 @@ const CHANGES: &str = "changes";
 const PROPOSALS: &str = "proposals";
 const EXPIRED_HOUR: &str = "expired_hour";
 const DELETIONS: &str = "deletions";
-/// The first format with [`State::incarnation`].
-const INCARNATION_FORMAT: u32 = 14;
 const HOUR: i64 = 60 * 60;
 
 /// The references of one subcluster, by their full names.
@@ -88,6 +86,9 @@ pub struct SubclusterState {
 }
 
 impl State {
+    /// The first format with [`Self::incarnation`].
+    pub const INCARNATION_FORMAT: u32 = 14;
+
     /// The on-disk name of the table of subclusters.
     pub const SUBCLUSTERS: &str = "subclusters";
     /// The on-disk name of the accounts table.
@@ -218,7 +219,7 @@ impl State {
     }
 
     pub(crate) fn end_incarnation(&mut self, subcluster: &str) {
-        if self.has_subcluster(subcluster) && self.format() >= INCARNATION_FORMAT {
+        if self.has_subcluster(subcluster) && self.format() >= Self::INCARNATION_FORMAT {
             self.increment(&format!("{DELETIONS}/{subcluster}"));
         }
     }

@@ -33,6 +33,12 @@ fn format_waits_for_a_read_replica_and_is_copied_to_directories_and_backups() {
     machines.catch_up(1);
     assert_eq!(format_on_disk(&machines, 1), OLDEST_FORMAT);
 
+    let west = "/subclusters/west";
+    assert_eq!(machines.curl(0, west).method("PUT").status, 201);
+    assert_eq!(machines.curl(0, west).method("DELETE").status, 200);
+    let reused = machines.curl(0, west).method("PUT").text();
+    assert!(reused.contains("needs cluster format 14"), "{reused}");
+
     machines.kill(1);
     machines.kill(0);
     machines.start(0);
@@ -52,6 +58,7 @@ fn format_waits_for_a_read_replica_and_is_copied_to_directories_and_backups() {
         assert_eq!(format_on_disk(&machines, number), NEWEST_FORMAT);
     }
     assert_eq!(machines.curl(0, "/members").send().json()["format"], NEWEST_FORMAT);
+    assert_eq!(machines.curl(0, west).method("PUT").status, 201);
     assert_later_snapshot_is_rejected(&machines);
 
     // A restore returns to the backup's format, which a standalone server raises by itself.

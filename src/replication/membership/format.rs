@@ -9,13 +9,13 @@ use std::time::Duration;
 
 use ecconfigd_base::state_format::NEWEST_FORMAT;
 use ecconfigd_base::tunable::Tunable;
-use ecconfigd_state::{Command, FormatSupport, format_rejection, next_format};
+use ecconfigd_state::{Command, FormatSupport, State, format_rejection, next_format};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use crate::health::voters::request_status;
 use crate::member::Member;
-use crate::proposal::submit::{append, new_proposal};
+use crate::proposal::submit::{SendState, append, new_proposal, no_quorum};
 use crate::{Error, Submission};
 
 static INTERVAL: Tunable = Tunable::new("FORMAT_INTERVAL", Duration::from_secs(1));
@@ -49,13 +49,34 @@ async fn raise_if_supported(local: &Member) -> Result<(), Error> {
     append(local, proposal).await.map(drop)
 }
 
-/// Fails unless the cluster has this format. The submitting member checks, because an older leader would drop the
-/// fields that it does not know. Its state may be stale, which is safe because the format never falls.
-pub(crate) async fn require(local: &Member, format: u32) -> Result<(), Error> {
+/// Fails unless the cluster has the format for this command. The submitting member checks, because an older leader
+/// would drop the fields that it does not know. Its format may be stale, which is safe because the format never falls.
+pub(crate) async fn require(local: &Member, command: &Command) -> Result<(), Error> {
+    let mut format = command.required_format();
+    // Without incarnations, a member that has missed a deletion takes the new subcluster for the deleted one.
+    if local.machine.state.current().format() < State::INCARNATION_FORMAT
+        && reuses_name(local, command).await?
+    {
+        format = format.max(State::INCARNATION_FORMAT);
+    }
     if format <= local.machine.state.current().format() {
         return Ok(());
     }
     Err(Error::RejectedMembership(format_rejection(format, &poll(local).await)))
+}
+
+/// Whether the command may give a new subcluster the name of a deleted one.
+async fn reuses_name(local: &Member, command: &Command) -> Result<bool, Error> {
+    if local.is_standalone() || command.new_subclusters().next().is_none() {
+        return Ok(false);
+    }
+    // This member may have missed the deletion itself.
+    local.catch_up().await.map_err(|_| no_quorum(local, SendState::NotSent))?;
+    let state = local.machine.state.current();
+    // A subcluster that exists now may be deleted before the command is applied.
+    Ok(command
+        .new_subclusters()
+        .any(|name| state.deleted.get(name).is_some() || state.has_subcluster(name)))
 }
 
 /// Requests the status of every member. An earlier response would not do, because of downgrades.

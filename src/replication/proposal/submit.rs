@@ -94,7 +94,7 @@ pub(crate) fn propose(
     let large_packs = attach_packs(local, &mut proposal, quarantines)?;
 
     let committed = async {
-        format::require(local, proposal.request.command.required_format()).await?;
+        format::require(local, &proposal.request.command).await?;
         // The packs go first. A committed entry whose pack is lost with this member would block all later entries.
         for pack in large_packs {
             send_pack_to_quorum(local, pack).await?;
@@ -222,7 +222,7 @@ pub(crate) async fn submit(
     submission: Submission,
     command: Command,
 ) -> Result<(), Error> {
-    format::require(local, command.required_format()).await?;
+    format::require(local, &command).await?;
     let proposal = new_proposal(local, submission, command)?;
     let authority = proposal.request.authority.clone();
     let events = proposal.request.events.clone();
