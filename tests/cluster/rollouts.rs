@@ -256,3 +256,23 @@ fn verdict_of_gates_and_time_series_survive_the_leader() {
     assert_eq!(checked_json("eccfg rollout history", &history)[0]["gates"], shown["gates"][0]);
     assert!(get(&machines, leader, "/console/rollout?s=default").contains(figures));
 }
+
+#[test]
+fn member_without_a_leader_moves_no_node_onto_a_candidate() {
+    let (mut machines, mut nodes, new) = start_cluster("bake = 3600");
+    succeeds(machines.push(0, "default", "default/a.conf", "# a\n"));
+    eventually("the canary runs the revision", || {
+        nodes[0].poll(&machines, 0);
+        nodes[0].revision == new
+    });
+    machines.kill(1);
+    machines.kill(2);
+    let poll = |query: &str| {
+        machines.curl(0, &format!("/subclusters?name=default&name=global&{query}")).send().status
+    };
+    eventually("a canary without the revision is rejected", || poll("rollouts=mta0") == 503);
+    assert_eq!(poll("rollouts=mta1&newest=1"), 503);
+
+    poll_all(&mut nodes, &machines, &[0]);
+    assert_eq!([nodes[0].revision, nodes[1].revision], [new, new - 1]);
+}

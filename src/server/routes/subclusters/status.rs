@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ecconfigd_api::query::{flag, parameters};
-use ecconfigd_api::{AssignmentKind, NumberedCommit, ReleaseId, SubclusterHead};
+use ecconfigd_api::{Assignment, AssignmentKind, NumberedCommit, ReleaseId, SubclusterHead};
 use ecconfigd_changes::SnapshotOverrides;
 use ecconfigd_control::changes::ChangeListener;
 use ecconfigd_control::rollouts::SubclusterRollout;
@@ -36,6 +36,15 @@ pub(super) struct PollingNode {
 }
 
 impl PollingNode {
+    /// Whether the assignment would move the node onto a release whose rollout is not complete.
+    fn would_install_candidate(&self, assignment: &Assignment) -> bool {
+        let target = match (assignment.kind, assignment.newest) {
+            (AssignmentKind::Newest, _) | (AssignmentKind::Held, None) => return false,
+            (_, newest) => newest.unwrap_or(assignment.release).id(),
+        };
+        target != assignment.stable.id() && self.current != Some(target)
+    }
+
     /// [`ecconfigd_api::Assignment::reverted_at`], if the node is assigned the stable release and already runs it.
     fn reverted_at_if_idle(&self, heads: &[SubclusterHead]) -> Option<u64> {
         let assignment = heads.iter().find_map(|head| head.assignment.as_ref())?;
@@ -161,7 +170,8 @@ pub(crate) async fn get(call: Call<'_>) -> HandlerResult {
 /// node. Never blocks.
 ///
 /// # Errors
-/// If a named subcluster does not exist, or this server knows that it lacks changes.
+/// If a named subcluster does not exist, or this server knows that it lacks changes, or it has no leader and would
+/// move the node onto a candidate.
 pub(super) fn status_list(
     app: &Arc<App>,
     names: &[String],
@@ -218,6 +228,15 @@ fn heads(
     }
     if let Some(node) = node {
         assign(app, &mut list, &readable, node);
+        // A server without a leader may have missed the stop of the rollout. Assigning the stable release instead would
+        // be an order that no leader has given.
+        if let Some(assignment) = list.iter().find_map(|head| head.assignment.as_ref())
+            && node.would_install_candidate(assignment)
+            && let Some(impairment) = app.log.health().poll_rejection(true)
+            && !app.log.health().current().has_leader
+        {
+            return Err(Error::Impaired(impairment));
+        }
     }
     Ok(list)
 }
