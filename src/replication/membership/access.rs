@@ -84,18 +84,18 @@ impl KeyRights {
 
     /// Whether this key belongs to a member, according to the log or to a list from other members, and is not revoked.
     fn is_member(&self, key: &str) -> bool {
-        // A server that is joining replays old admissions, in which the leader may have an earlier key.
-        if !self.state.is_member()
+        // A server that is joining, or has missed the addition of this key, has old admissions, in which the leader may
+        // have an earlier key.
+        if (!self.state.is_member() || !self.is_in_membership(key))
             && self.with_newest(|newest| self.state.learned_member(key, newest).is_some())
         {
             return true;
         }
         let name = self.with_newest(|newest| {
             let mut members = newest.nodes().map(|(_, member)| member);
-            let written = members.find(|member| member.key == key).cloned();
-            written.or_else(|| self.state.learned_member(key, newest)).map(|member| member.name)
+            members.find(|member| member.key == key).map(|member| member.name.clone())
         });
-        // A lagging member, or a leader that runs the previous version, may still list a revoked key.
+        // A leader that runs the previous version may still list a revoked key.
         name.is_some_and(|name| !self.state.current().admissions.has_other_key(&name, key))
     }
 
@@ -237,6 +237,20 @@ mod tests {
         state.put(state_at(6, &[1, 2, 4])).unwrap();
         assert_eq!(rights.right(&key(3)), KeyRight::Nothing);
         state.learn_members_until(Instant::now(), Some(log_id(6)), vec![member(3)]);
+        assert_eq!(rights.right(&key(3)), KeyRight::Nothing);
+    }
+
+    #[test]
+    fn learned_key_is_trusted_if_its_admission_was_missed() {
+        let (_dir, state, rights) = at_m1(&[]);
+        let mut now = state_at(5, &[1, 2, 3]);
+        now.state.admissions.admit("m2".into(), key(2).to_string());
+        now.state.admissions.admit("m3".into(), String::new());
+        state.put(now).unwrap();
+        let replaced = MemberInfo { key: key(9).to_string(), ..member(2) };
+        let soon = Instant::now() + Duration::from_secs(600);
+        state.learn_members_until(soon, Some(log_id(5)), vec![replaced, member(3)]);
+        assert_eq!(rights.right(&key(9)), KeyRight::Member);
         assert_eq!(rights.right(&key(3)), KeyRight::Nothing);
     }
 

@@ -15,6 +15,7 @@ use tokio::time::sleep;
 
 use super::introduction::Introduction;
 use crate::health;
+use crate::health::voters::request_status;
 use crate::member::Member;
 use crate::proposal::submit::submit;
 use crate::raft::MemberInfo;
@@ -163,7 +164,7 @@ pub async fn resolve_unknown_peers_loop(local: Arc<Member>) {
         // With a leader, this log is the better source. A member that lags would bring back a server that was just removed.
         if state.is_member() && !health::has_leader(&local) {
             for member in local.machine.peers.others(&known) {
-                learned.extend(announce_to(&local, member).await.unwrap_or_default());
+                learned.extend(query_members(&local, member).await);
             }
         }
         if !learned.is_empty() {
@@ -172,6 +173,22 @@ pub async fn resolve_unknown_peers_loop(local: Arc<Member>) {
         }
         sleep(ANNOUNCE_INTERVAL).await;
     }
+}
+
+/// The members that `source` lists. A key that differs from the one admitted here may be older or newer. It is included
+/// only if `source` has applied every revocation that this server has, and is not revoked itself.
+async fn query_members(local: &Member, source: &MemberInfo) -> Vec<MemberInfo> {
+    // The status comes first, so that the list is at least as new.
+    let status = request_status(local, source).await;
+    let mut members = announce_to(local, source).await.unwrap_or_default();
+    let is_current = status.is_some_and(|status| status.public.applied >= local.applied_index());
+    let state = local.machine.state.current();
+    let has_other_key =
+        |member: &MemberInfo| state.admissions.has_other_key(&member.name, &member.key);
+    if !is_current || has_other_key(source) {
+        members.retain(|member| !has_other_key(member));
+    }
+    members
 }
 
 /// Records the log ID that the server with this key announces.
