@@ -294,22 +294,39 @@ fn leader_of_two_members_can_be_removed() {
     leader.running().wait_for_log("this server was removed from the cluster");
 }
 
+fn replace_key(machines: &Machines, number: usize) {
+    let user = User::from_uid(geteuid()).unwrap().unwrap().name;
+    let renewed = Command::new(env!("CARGO_BIN_EXE_create_ssl_cert"))
+        .args(["--new-key", "ecconfigd", "localhost"])
+        .arg(machines.all[number].running().state("apache"))
+        .arg(&user)
+        .output();
+    succeeds(renewed.unwrap());
+}
+
 /// The second member rejoins from a snapshot that has the old key of the first.
 #[test]
 fn both_of_two_members_can_replace_their_keys() {
     let mut machines = Machines::cluster(2);
-    let user = User::from_uid(geteuid()).unwrap().unwrap().name;
     for (number, other) in [(0, 1), (1, 0)] {
-        let renewed = Command::new(env!("CARGO_BIN_EXE_create_ssl_cert"))
-            .args(["--new-key", "ecconfigd", "localhost"])
-            .arg(machines.all[number].running().state("apache"))
-            .arg(&user)
-            .output();
-        succeeds(renewed.unwrap());
+        replace_key(&machines, number);
         succeeds(machines.try_join_through(number, other));
         machines.stop(number);
         machines.start(number);
         machines.catch_up(number);
         machines.wait_for_members(0..2);
     }
+}
+
+#[test]
+fn only_voter_is_told_how_to_replace_its_key() {
+    let mut machines = Machines::standalone(2);
+    machines.list(&[0, 1]);
+    succeeds(machines.try_join(1));
+    machines.stop(1);
+    machines.start_with(1, &["--read-replica"]);
+    machines.catch_up(1);
+    replace_key(&machines, 0);
+    let output = fails(machines.try_join_through(0, 1));
+    assert!(output.contains("recover --force-new-cluster"), "{output}");
 }

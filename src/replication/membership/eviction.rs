@@ -63,12 +63,17 @@ pub(super) async fn precheck(local: &Member, command: &Command) -> Result<(), Er
     let Some((name, key)) = changed_admission(command) else { return Ok(()) };
     let Some(voters) = Eviction::of(local, name, key).remaining_voters else { return Ok(()) };
     require_working_voters(local, &voters).await.map_err(|reason| {
-        Error::RejectedMembership(
-            Message::new(format!("the cluster cannot work without {name}\n{reason}"))
-                .note(format!("nothing was changed, so {name} is still a member"))
+        let message = Message::new(format!("the cluster cannot work without {name}\n{reason}"))
+            .note(format!("nothing was changed, so {name} is still a member"));
+        Error::RejectedMembership(if voters.is_empty() && !key.is_empty() {
+            message
+                .hint(format!("to replace the only voter's key, stop {name} and run `ecconfigd recover --force-new-cluster` on it"))
+                .hint("then run `eccfg join HOST` on each of the other members")
+        } else {
+            message
                 .hint("first start, repair or remove the unhealthy members, or add a member")
-                .hint("to see which members are unhealthy, run `ecconfigd members` on a server"),
-        )
+                .hint("to see which members are unhealthy, run `ecconfigd members` on a server")
+        })
     })
 }
 
