@@ -58,3 +58,20 @@ fn new_member_receives_the_deleted_subclusters_and_the_audit_log() {
     assert_eq!(page["records"].as_array().unwrap().len(), 4, "{page}");
     assert_eq!(page["warnings"], serde_json::json!([]));
 }
+
+#[test]
+fn member_catches_up_after_losing_a_repository_that_was_deleted_since() {
+    let mut machines = Machines::cluster(3);
+    let leader = machines.leader();
+    let member = machines.follower();
+    assert_eq!(machines.curl(leader, "/subclusters/west").method("PUT").status, 201);
+    machines.catch_up(member);
+    machines.stop(member);
+    std::fs::remove_dir_all(machines.all[member].root().join("var/ecconfigd/repo/west")).unwrap();
+    succeeds(machines.push(leader, "west", "notes.txt", "last\n"));
+    assert_eq!(machines.curl(leader, "/subclusters/west").method("DELETE").status, 200);
+
+    machines.start(member);
+    machines.catch_up(member);
+    assert_eq!(machines.curl(member, "/subclusters/west").send().status, 404);
+}

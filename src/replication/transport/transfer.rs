@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use ecconfigd_changes::ConfigStore;
-use ecconfigd_git::protocol::FetchRequest;
+use ecconfigd_git::protocol::{FetchRequest, Id};
 use ecconfigd_repository::{
-    Error, FetchResponse, Inbox, PushedPack, Ref, RemovedRepository, Spool, Store, Subcluster,
+    Error, FetchResponse, Inbox, PushedPack, Ref, RemovedRepository, Spool, Subcluster,
 };
 use hyper::body::Incoming;
 use hyper::{Request, Response, StatusCode};
@@ -60,13 +60,42 @@ pub fn send_pack(inbox: &Inbox, pack: &str) -> Result<Response<MemberBody>, Erro
 
 /// Sends the objects that a member is missing.
 pub async fn send_objects(
-    store: &Store,
+    store: &Arc<ConfigStore>,
     spool_dir: &Path,
     MissingObjects { subcluster, wants, haves }: MissingObjects,
 ) -> Result<Response<MemberBody>, ErrorResponse> {
-    let subcluster = store.get(&subcluster).map_err(unavailable)?;
+    let store = store.clone();
+    let wanted = wants.clone();
+    let find = move || repository_with(&store, &subcluster, &wanted);
+    let subcluster = task::spawn_blocking(find).await.map_err(unavailable)?.map_err(unavailable)?;
     let request = FetchRequest { wants, haves, done: true, ..FetchRequest::default() };
     send_fetch(subcluster, spool_dir, request).await
+}
+
+/// The repository from which to send these objects. A member that is behind may need those of a subcluster that has been
+/// deleted since, because it cannot apply the deletion before the earlier changes. Blocks.
+fn repository_with(
+    store: &ConfigStore,
+    name: &str,
+    wants: &[Id],
+) -> Result<Arc<Subcluster>, Error> {
+    let has_objects = |subcluster: &Subcluster| {
+        let found = subcluster.read(|repository| {
+            let objects = repository.odb()?;
+            Ok(wants.iter().all(|id| objects.exists((*id).into())))
+        });
+        found.unwrap_or(false)
+    };
+    let live = store.get(name);
+    if live.as_deref().is_ok_and(has_objects) {
+        return live;
+    }
+    let retained = RemovedRepository::all(store.dir())
+        .into_iter()
+        .filter(|removed| removed.name.as_str() == name)
+        .filter_map(|removed| removed.open(store).ok())
+        .find(has_objects);
+    retained.map_or(live, |retained| Ok(retained.into()))
 }
 
 /// Sends the objects of a deleted subcluster, if this member retains it with these references.
