@@ -116,8 +116,13 @@ fn member_catches_up_after_the_others_have_purged_a_large_pack() {
     let clone = machines.git(0).clone_of("default");
     let mut noise = vec![0; 40_000];
     getrandom::fill(&mut noise).unwrap();
-    clone.push_file("large", noise);
+    clone.push_file("large", &noise);
     clone.push_file("later", "caught up");
+    // The undeletion creates a repository from a large pack.
+    assert_eq!(machines.curl(0, "/subclusters/west").method("PUT").status, 201);
+    machines.git(0).clone_of("west").push_file("large", noise);
+    assert_eq!(machines.curl(0, "/subclusters/west").method("DELETE").status, 200);
+    assert_eq!(machines.curl(0, "/subclusters/west/undelete").method("PUT").status, 201);
     for member in [0, 1] {
         machines.catch_up(member);
         for file in fs::read_dir(repository(&machines, member).with_file_name(".inbox")).unwrap() {
@@ -126,6 +131,8 @@ fn member_catches_up_after_the_others_have_purged_a_large_pack() {
     }
     machines.start(2);
     machines.assert_same("default");
+    machines.catch_up(2);
+    machines.assert_same("west");
 }
 
 fn repository(machines: &Machines, member: usize) -> PathBuf {

@@ -47,8 +47,9 @@ impl StateMachine {
     /// Returns whether any member had them.
     pub(super) async fn fetch_from_history(&self, change: &SubclusterChange) -> bool {
         let name = change.subcluster.clone();
+        let is_open = matches!(self.store.get_if_open(&name), Some(Ok(_)));
         // The fetch would create an empty repository, which clients would see.
-        if !matches!(self.store.get_if_open(&name), Some(Ok(_))) {
+        if !is_open && !matches!(change.change, Operation::Create(_)) {
             return false;
         }
         let updates = change.updates().iter();
@@ -58,7 +59,12 @@ impl StateMachine {
             .collect();
         let wanted = SubclusterState { name, refs, overrides: Default::default() };
         for member in self.peers.others(&self.state.members()) {
-            match self.peers.fetch_objects(member, &self.store, &wanted).await {
+            let fetched = if is_open {
+                self.peers.fetch_objects(member, &self.store, &wanted).await
+            } else {
+                self.peers.fetch_new_repository(member, &self.store, change).await
+            };
+            match fetched {
                 Ok(()) => return true,
                 Err(error) => tracing::debug!("cannot fetch objects from {}: {error}", member.name),
             }

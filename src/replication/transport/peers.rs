@@ -10,8 +10,8 @@ use std::time::Duration;
 use ecconfigd_changes::ConfigStore;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_repository::repair;
-use ecconfigd_repository::{Error, Inbox, PushedPack, Ref};
-use ecconfigd_state::SubclusterState;
+use ecconfigd_repository::{Error, Inbox, PushedPack, Quarantine, Ref};
+use ecconfigd_state::{SubclusterChange, SubclusterState};
 use ecconfigd_tls::ServerTls;
 use hyper::Method;
 use parking_lot::Mutex;
@@ -212,6 +212,26 @@ impl Peers {
         let name = name.to_owned();
         self.get_objects(member, OBJECTS, &missing, move |input| {
             repair::import_pack_offline(&store, &name, input)
+        })
+        .await
+    }
+
+    /// Creates a subcluster's repository with objects from a member. Clients see it only once it is complete.
+    pub async fn fetch_new_repository(
+        &self,
+        member: &MemberInfo,
+        store: &Arc<ConfigStore>,
+        creation: &SubclusterChange,
+    ) -> io::Result<()> {
+        let wants: BTreeSet<Id> = creation.updates().iter().map(|update| update.new).collect();
+        let wants = wants.into_iter().collect();
+        let missing =
+            MissingObjects { subcluster: creation.subcluster.clone(), wants, haves: Vec::new() };
+        let store = store.clone();
+        let creation = creation.clone();
+        self.get_objects(member, OBJECTS, &missing, move |input| {
+            let objects = Quarantine::receive_standalone(store.dir(), input)?;
+            store.apply(&creation, Some(&objects)).map(drop)
         })
         .await
     }
