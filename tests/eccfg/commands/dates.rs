@@ -88,7 +88,9 @@ fn undo_by_time_or_head_does_not_miss_a_later_change_to_global() {
     machine.commit_file("global/b.txt", "bad\n");
     machine.commit_file("global/ecconfigd.conf", "# settings\n");
 
-    assert!(machine.fails(1, "revert-revision --yes HEAD").contains("revert-revision --global 2`"));
+    let preview = machine.run("revert-revision --dry-run HEAD");
+    assert!(preview.status.success(), "{preview:?}");
+    assert!(String::from_utf8_lossy(&preview.stderr).contains("revert-revision --global 2`"));
     assert!(machine.fails(1, "rollback --yes 2020-04-01").contains("rollback --global 1`"));
     assert!(machine.run("rollback --yes --global 1").status.success());
     machine.ok("rollback --yes 2020-04-01");

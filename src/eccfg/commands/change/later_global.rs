@@ -59,12 +59,12 @@ impl<'a> GlobalChanges<'a> {
         ))
     }
 
-    /// Fails if `global` has changed since the subcluster's latest revision. `own` are the subcluster's changes.
-    pub fn ensure_none_after(
+    /// A warning if `global` has changed since the subcluster's latest revision. `own` are the subcluster's changes.
+    pub fn warning_about_head(
         &self,
         head: &Revision<'_>,
         own: &[AcceptedCommits],
-    ) -> Result<(), Error> {
+    ) -> Result<Option<Message>, Error> {
         let Self { subcluster, option, .. } = self;
         let record = own.iter().find(|change| change.commit == head.commit.id().into());
         let is_later = |change: &&AcceptedCommits| match record {
@@ -77,15 +77,13 @@ impl<'a> GlobalChanges<'a> {
             let base = last.saturating_sub(change.revisions as usize).max(1);
             if self.files(base)? != self.files(last)? {
                 let number = head.number;
-                return Err(Error::Refused(
-                    Message::new("HEAD is ambiguous: the latest change was to global")
-                        .note("nothing was committed")
-                        .hint(format!("to undo it, for all subclusters, run `eccfg revert-revision{option} --global {last}`"))
-                        .hint(format!("to undo the latest change to {subcluster}, run `eccfg revert-revision{option} {number}`")),
+                return Ok(Some(
+                    Message::new(format!("HEAD is revision {number} of {subcluster}, but the latest change was to global"))
+                        .hint(format!("to undo that one, for all subclusters, run `eccfg revert-revision{option} --global {last}`")),
                 ));
             }
         }
-        Ok(())
+        Ok(None)
     }
 
     fn files(&self, revision: usize) -> Result<TreeFiles, Error> {

@@ -120,7 +120,10 @@ fn run(
                 changes()?.ensure_restored(&undo, text, history.find(text)?.number)?;
             }
             UndoTarget::Revision(text) if text.eq_ignore_ascii_case("HEAD") => {
-                changes()?.ensure_none_after(&history.find(text)?, &accepted)?;
+                let head = history.find(text)?;
+                if let Some(warning) = changes()?.warning_about_head(&head, &accepted)? {
+                    session.output.warn(warning);
+                }
             }
             _ => {}
         }
