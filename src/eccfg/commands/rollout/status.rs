@@ -47,6 +47,16 @@ pub fn render(status: &RolloutStatus, context: &StatusContext<'_>) -> Vec<String
 }
 
 fn first_sentence(status: &RolloutStatus, nodes: Option<&NodeTally>) -> String {
+    // An undo is stable without evidence, and a node can fail after the rollout.
+    if let Some(nodes) = nodes.filter(|nodes| nodes.failed.count > 0)
+        && let Some(revision) = status.revision
+    {
+        return format!(
+            "Revision {revision} is assigned to all nodes, but has failed on {} of {}.",
+            nodes.failed.count,
+            nodes.expected()
+        );
+    }
     match (status.state, status.revision) {
         (_, None) => format!("Subcluster {} has no revision.", clean(&status.subcluster)),
         (RolloutPhase::None, Some(revision)) => {

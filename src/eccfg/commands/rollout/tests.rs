@@ -311,6 +311,14 @@ fn settled_states_take_one_line() {
 }
 
 #[test]
+fn stable_release_that_has_failed_is_not_called_complete() {
+    let tally = NodeTally { running: 1, failed: nodes("mta1 mta2"), ..NodeTally::default() };
+    let context = StatusContext { now: 0, local: None, nodes: Some(tally), width: WIDTH };
+    let lines = render(&status(RolloutPhase::Complete), &context);
+    assert_eq!(lines[0], "Revision 14 is assigned to all nodes, but has failed on 2 of 3.");
+}
+
+#[test]
 fn complete_rollout_names_what_is_unverified() {
     let status = RolloutStatus {
         needs_restart: nodes("mta1 mta2"),

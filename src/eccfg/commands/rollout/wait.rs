@@ -148,7 +148,7 @@ impl NodeTally {
     }
 
     /// The nodes that should run the change.
-    fn expected(&self) -> usize {
+    pub fn expected(&self) -> usize {
         self.running + self.late.count + self.failed.count
     }
 
