@@ -76,6 +76,7 @@ impl LastLogins {
         // Requests take this lock, and must not wait for the disk.
         drop(logins);
         if let Err(error) = files::replace_private(&self.path, &text) {
+            self.is_unsaved.store(true, Ordering::Relaxed);
             tracing::warn!("cannot save the last login times to {}: {error}", self.path.display());
         }
     }
@@ -106,5 +107,18 @@ mod tests {
         fs::remove_file(&path).unwrap();
         LastLogins { by_name: saved.into(), ..logins }.save(|_| true);
         assert!(!path.exists(), "unchanged logins should not be saved");
+    }
+
+    #[test]
+    fn failed_save_is_retried() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("logins");
+        let logins = LastLogins::load(path.clone());
+        logins.note("editor", "192.0.2.1".parse().unwrap());
+        fs::create_dir(&path).unwrap();
+        logins.save(|_| true);
+        fs::remove_dir(&path).unwrap();
+        logins.save(|_| true);
+        assert!(read(&path).unwrap().contains_key("editor"));
     }
 }
