@@ -140,12 +140,17 @@ impl ProbeBaseline {
     /// A public port that has become loopback-only, if it is the one for SMTP or no public listener is left.
     fn find_hidden_port(&self, listeners: &[SmtpListener]) -> Option<u16> {
         let is_loopback = |listener: &SmtpListener| listener.endpoint.ip().is_loopback();
-        self.public.iter().map(SocketAddr::port).find(|&port| {
-            let mut on_port =
-                listeners.iter().filter(|listener| listener.endpoint.port() == port).peekable();
-            let is_hidden = on_port.peek().is_some() && on_port.all(is_loopback);
-            is_hidden && (port == SMTP_PORT || listeners.iter().all(is_loopback))
-        })
+        let hidden = self.public.iter().find(|public| {
+            let is_on_loopback = listeners
+                .iter()
+                .any(|listener| is_loopback(listener) && listener.endpoint.port() == public.port());
+            let is_still_public = listeners.iter().any(|listener| {
+                !is_loopback(listener) && serves_clients_of(listener.endpoint, **public)
+            });
+            let is_hidden = is_on_loopback && !is_still_public;
+            is_hidden && (public.port() == SMTP_PORT || listeners.iter().all(is_loopback))
+        });
+        hidden.map(SocketAddr::port)
     }
 
     /// Gives the target for a `new` listener the checks that are known to have passed `before`.
@@ -189,9 +194,7 @@ impl ProbeBaseline {
         let endpoint = removed.endpoint;
         let can_stand_in = |other: &&ProbeTarget| {
             if endpoint.port() == SMTP_PORT {
-                // Senders fall back from IPv6 to IPv4, but many have nothing else.
-                return other.endpoint.port() == SMTP_PORT
-                    && (other.endpoint.is_ipv4() || endpoint.is_ipv6());
+                return serves_clients_of(other.endpoint, endpoint);
             }
             listener_at(listeners, other.endpoint)
                 .is_none_or(|listener| !is_internal(listener, listeners))
@@ -215,6 +218,11 @@ impl ProbeBaseline {
         target.checks.extend(extensions.filter(|check| before.checks.contains(check)));
         target.certificate.clone_from(&before.certificate);
     }
+}
+
+/// Whether the clients of `old` can use `new` instead. They fall back from IPv6 to IPv4, but many have nothing else.
+fn serves_clients_of(new: SocketAddr, old: SocketAddr) -> bool {
+    new.port() == old.port() && (new.is_ipv4() || old.is_ipv6())
 }
 
 /// Whether two endpoints have the same port and address family.
@@ -342,6 +350,7 @@ mod tests {
         for (listeners, hidden) in [
             ("127.0.0.1:25\n0.0.0.0:587", Some(25)),
             ("127.0.0.1:25\n192.0.2.1:25", None),
+            ("127.0.0.1:25\n[2001:db8::1]:25", Some(25)),
             ("127.0.0.1:10025", None),
         ] {
             let mut baseline = baseline("", &round(&[(Greeting, true)]));
