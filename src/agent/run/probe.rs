@@ -23,7 +23,8 @@ pub(super) fn baseline(
     let loaded = run.state.memory.installed.unwrap_or(run.current);
     let mut baseline =
         take_baseline(run.update.context, run.working_copy, &rules, loaded, release)?;
-    if run.state.memory.is_undoing && release == run.response.assignment.stable.id() {
+    let files = CheckedOutFiles::new(run.working_copy, run.current);
+    if run.state.memory.may_hide_ports(&files, release) {
         baseline.allow_hiding();
     }
     Ok(Some(baseline))
