@@ -29,6 +29,9 @@ pub struct AgentMemory {
     /// The release that last passed this node's check and was handed to the mail server. It differs from the
     /// checked-out release after a local commit.
     pub installed: Option<ReleaseId>,
+    /// Whether all releases so far were installed before the node had a reload command.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_mail_server: bool,
     /// The last release that was installed while it was stable.
     pub last_stable: Option<ReleaseId>,
     /// The stable releases that the node has left for other files, newest last.
@@ -106,6 +109,16 @@ impl AgentMemory {
             reverted_at: assignment.reverted_at,
             last_stable: (assignment.stable.id() == current).then_some(current),
             ..Self::default()
+        }
+    }
+
+    /// Notes that the node has a mail server. A new one with its own configuration has loaded nothing that was
+    /// installed so far, so its first release needs a trial.
+    pub(super) fn note_mail_server(&mut self, has_own_configuration: bool) {
+        let is_new = std::mem::take(&mut self.awaits_mail_server);
+        if is_new && has_own_configuration {
+            self.installed = None;
+            self.reload_pending = false;
         }
     }
 

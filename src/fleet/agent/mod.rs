@@ -121,6 +121,9 @@ impl AgentRun {
             return Err(StaleAssignment);
         }
 
+        if request.has_mail_server {
+            memory.note_mail_server(request.can_restore);
+        }
         if is_restored || has_changed_subcluster {
             memory.reset_counters(assignment.attempt);
         }
@@ -337,6 +340,7 @@ impl AgentRun {
 
         memory.note_departure(files, release);
         memory.recovery_runs = 0;
+        memory.awaits_mail_server |= !self.request.has_mail_server && memory.installed.is_none();
         memory.installed = Some(release);
         memory.withdrawn = None;
         memory.clear_failures_of(release);
@@ -812,5 +816,28 @@ mod tests {
         memory.is_undoing = true;
         assert!(memory.may_hide_ports(&files, first));
         assert!(!memory.may_hide_ports(&files, new));
+    }
+
+    #[test]
+    fn pull_before_the_mail_server_is_set_up_does_not_skip_the_first_trial() {
+        let files = CheckedOut(release(1).id());
+        let mut memory = AgentMemory::bootstrapped(files.current(), None);
+        let set_up =
+            AgentRequest { has_mail_server: true, can_restore: true, ..AgentRequest::default() };
+        let mut next = Vec::new();
+        for (request, result) in [
+            (AgentRequest::default(), ActionResult::Installed { needs_reload: true }),
+            (set_up, ActionResult::Succeeded),
+        ] {
+            let assignment = assignment_of(release(1));
+            let mut run =
+                AgentRun::start(&mut memory, &files, "default", assignment, request).unwrap();
+            let before = memory.clone();
+            let action = run.next(&mut memory, &files);
+            run.finish(&mut memory, &before, &files, action, result);
+            next.push(run.next(&mut memory, &files));
+        }
+        let trial = AgentAction::Adopt { is_trial: true, may_restart: false };
+        assert_eq!(next, [AgentAction::Done(AgentOutcome::Current), trial]);
     }
 }
