@@ -11,6 +11,7 @@ use ecconfigd_worktree::{WorkingCopy, WorkingCopyPaths};
 use git2::Oid;
 use serde::{Deserialize, Serialize};
 
+use super::confirm::MailServer;
 use super::console::known_product;
 use super::reload::reload_command;
 use super::shell::has_program;
@@ -153,14 +154,20 @@ pub fn pending_restart(paths: &WorkingCopyPaths, state: &AgentState) -> Option<S
     Some(PendingRestart::read(paths)?.reasons().join(", "))
 }
 
-/// Whether Momentum is installed on this node, or the new files configure it.
+/// Whether Momentum is installed on this node, or the new files configure it. A mail server with a configuration of its
+/// own is another one, even if its subcluster has Momentum's templates.
 fn uses_momentum(
     context: Context<'_>,
     working_copy: &WorkingCopy,
     change: &FileChange,
 ) -> Result<bool, Error> {
-    Ok(has_program(context, CONSOLE_PROGRAM)
-        || CommittedFiles::at(working_copy, &change.after)?.has_main_file(&own_profile(context)?))
+    if has_program(context, CONSOLE_PROGRAM) {
+        return Ok(true);
+    }
+    if MailServer::of(context)?.is_some_and(|mail_server| mail_server.can_restore()) {
+        return Ok(false);
+    }
+    Ok(CommittedFiles::at(working_copy, &change.after)?.has_main_file(&own_profile(context)?))
 }
 
 impl PendingRestart {
