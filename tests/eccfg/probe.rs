@@ -225,9 +225,12 @@ fn later_breakage_is_reverted_by_a_new_agent_without_a_server() {
     let file = site.node.etc(".eccfg/conf/state.json");
     let state = fs::read_to_string(&file).unwrap();
     let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap();
-    fs::write(&file, state.replace(boot.trim(), "earlier")).unwrap();
+    let state = state.replace(boot.trim(), "earlier");
+    let mut after_bake: serde_json::Value = serde_json::from_str(&state).unwrap();
+    after_bake["watched_until"]["time"] = 0.into();
+    fs::write(&file, after_bake.to_string()).unwrap();
     site.eccfg(&["pull", "--auto"]).output().unwrap();
-    assert_eq!(site.loaded(), "554 550", "the release may have become stable before a reboot");
+    assert_eq!(site.loaded(), "554 550", "the release may have become stable during a long outage");
     fs::write(&file, state).unwrap();
 
     let mut watch = site.eccfg(&["watch"]).spawn().unwrap();
