@@ -506,10 +506,10 @@ impl AgentRun {
 
     /// Makes `current` the release that later reverts return to, if it is stable and installed, and has not failed.
     fn record_last_stable(&self, memory: &mut AgentMemory, current: ReleaseId) {
-        let Assignment { stable, kind, .. } = self.assignment;
+        let stable = self.assignment.stable;
 
-        // Without waves, the release may yet stop, and its health is all that the node knows about it.
-        let is_suspect = kind == AssignmentKind::Newest && self.is_healthy == Some(false);
+        // A release that is stable elsewhere may yet fail here, once the mail server is up.
+        let is_suspect = self.is_healthy == Some(false);
         let is_loaded = memory.installed == Some(current) && !is_suspect;
         if current == stable.id() && is_loaded && !self.has_failed(memory, current) {
             memory.last_stable = Some(current);
@@ -839,5 +839,18 @@ mod tests {
         }
         let trial = AgentAction::Adopt { is_trial: true, may_restart: false };
         assert_eq!(next, [AgentAction::Done(AgentOutcome::Current), trial]);
+    }
+
+    #[test]
+    fn stable_release_stays_untried_while_the_mail_server_is_down() {
+        let stable = release(2);
+        let mut memory = AgentMemory::bootstrapped(release(1).id(), None);
+        memory.installed = Some(stable.id());
+        memory.was_unhealthy = true;
+        let unhealthy = (AgentAction::CheckHealth, ActionResult::Failed);
+
+        update(&mut memory, stable, assignment_of(stable), &[unhealthy]);
+
+        assert!(memory.is_untried(stable.id()));
     }
 }
