@@ -271,3 +271,28 @@ fn change_that_arrives_while_the_mail_server_is_down_is_probed_once_it_is_up() {
         assert_eq!(site.loaded(), kept, "{printed}");
     }
 }
+
+#[test]
+fn abort_returns_to_a_stable_release_that_passes_fewer_checks() {
+    let site = Site::new(
+        r#"probe { accept = ( "new@example.com" ) } rollout { waves = ( "50%" ) bake = 600 }"#,
+    );
+    let restart = format!(
+        "cp {} {}",
+        site.node.conf.join("a.conf").display(),
+        site.node.etc("loaded").display()
+    );
+    let pull = || site.eccfg(&["pull", "--auto"]).env("ECCFG_RESTART", &restart).output().unwrap();
+    pull();
+    let main_file = site.node.read("default/ecelerity.conf");
+    site.clone.push_file("default/ecelerity.conf", main_file.replace("/var/spool", "/srv/spool"));
+    site.clone.push_file("a.conf", "250 250");
+    eventually("the wave reaches the node", || {
+        pull().status.success() && site.loaded() == "250 250"
+    });
+
+    assert!(site.node.run("rollout abort").status.success());
+    let printed = text(&pull());
+
+    assert_eq!(site.loaded(), "250 550", "{printed}");
+}

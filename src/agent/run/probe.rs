@@ -14,16 +14,20 @@ use crate::probe::{
     verify_all,
 };
 
-/// The baseline for a trial of `release`. `None` without a `probe` stanza.
+/// The baseline for a trial of `release`. `None` without a `probe` stanza, and on the way back from a stopped release,
+/// which must not set the standard for the stable one.
 pub(super) fn baseline(
     run: &Execution<'_>,
     release: ReleaseId,
 ) -> Result<Option<ProbeBaseline>, Error> {
     let Some(rules) = own_rules(run) else { return Ok(None) };
+    let files = CheckedOutFiles::new(run.working_copy, run.current);
+    if run.state.memory.is_way_back(&files, release) {
+        return Ok(None);
+    }
     let loaded = run.state.memory.installed.unwrap_or(run.current);
     let mut baseline =
         take_baseline(run.update.context, run.working_copy, &rules, loaded, release)?;
-    let files = CheckedOutFiles::new(run.working_copy, run.current);
     if run.state.memory.may_hide_ports(&files, release) {
         baseline.allow_hiding();
     }

@@ -191,6 +191,12 @@ impl AgentMemory {
         })
     }
 
+    /// Whether the node has been told to leave its files, and `release` has the stable ones that it ran before.
+    pub fn is_way_back(&self, files: &impl NodeFiles, release: ReleaseId) -> bool {
+        self.withdrawn.is_some()
+            && self.last_stable.is_some_and(|stable| files.has_same_files(stable, release))
+    }
+
     /// Whether `release` may take ports away from other hosts. It must have files that were stable on this node, and be
     /// either an undo or the first release, which replaces a configuration that nobody has committed.
     pub fn may_hide_ports(&self, files: &impl NodeFiles, release: ReleaseId) -> bool {
