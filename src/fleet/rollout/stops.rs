@@ -35,6 +35,7 @@ pub(super) enum StopCause {
 /// says so.
 pub(super) fn stop(draft: &mut Draft<'_>, name: &str, cause: StopCause) {
     let input = draft.input;
+    let late_revision = late_revision(draft, name);
     let Some(track) = draft.track_mut(name) else { return };
     let base = track.stable.release();
     let Some(rollout) = &mut track.rollout else { return };
@@ -68,32 +69,53 @@ pub(super) fn stop(draft: &mut Draft<'_>, name: &str, cause: StopCause) {
     }
 
     let was_rollout_shared = rollout.is_shared;
-    let has_proven_global =
-        !was_rollout_shared && rollout.candidate.global.content != track.stable.global.content;
     let planned_waves = rollout.plan.waves.len();
     // The stop now holds the changes back. A pause that outlived it would also hold back the retry.
     track.paused_by = None;
     let is_affected =
         |other: &str, rollout: &Rollout| other == name || was_rollout_shared && rollout.is_shared;
     let ended = end_rollouts(draft, &details, is_affected);
-    details.change =
-        store_stop(draft, &details, was_rollout_shared, planned_waves, &changes, &ended);
-    if has_proven_global {
-        pause_late_subclusters(draft, &details);
+    let scope = StopScope { was_rollout_shared, is_late: late_revision.is_some() };
+    details.change = store_stop(draft, &details, scope, planned_waves, &changes, &ended);
+    if let Some(revision) = late_revision {
+        pause_late_subclusters(draft, name, revision);
     }
     draft.events.push((name.to_owned(), RolloutEvent::Stopped(details)));
 }
 
-/// Pauses the subclusters that have yet to get a revision of `global` that has stopped after it was proven elsewhere.
-/// Such a stop holds back only its origin, so the next window would release the revision without a person.
-fn pause_late_subclusters(draft: &mut Draft<'_>, stop: &RolloutStop) {
+/// Which revisions of `global` a stopped rollout had.
+#[derive(Clone, Copy)]
+struct StopScope {
+    /// An unproven one.
+    was_rollout_shared: bool,
+    /// One that was proven without the origin.
+    is_late: bool,
+}
+
+/// The newest revision of `global` in a subcluster's rollout that was proven without that subcluster.
+fn late_revision(draft: &Draft<'_>, name: &str) -> Option<u64> {
+    let track = draft.track(name)?;
+    let rollout = track.rollout.as_ref()?;
+    let proven =
+        if rollout.is_shared { draft.track(GLOBAL)?.proven.head } else { rollout.candidate.global };
+    let stable = track.stable.global;
+    let is_late =
+        name != GLOBAL && proven.revision > stable.revision && proven.content != stable.content;
+    is_late.then_some(proven.revision)
+}
+
+/// Pauses the subclusters that have yet to get a proven `revision` of `global` that has stopped in `origin`. No stop
+/// holds it back there, so the next window would release it without a person.
+fn pause_late_subclusters(draft: &mut Draft<'_>, origin: &str, revision: u64) {
     for (name, state) in &mut draft.states {
         let Some(track) = &mut state.track else { continue };
-        let is_late = track.stops.is_empty()
-            && track.changes_global()
-            && track.released().global.revision < stop.release.global.revision;
-        if is_late && ![GLOBAL, &stop.subcluster].contains(&name.as_str()) {
-            track.paused_by.get_or_insert_with(|| format!("the stop in {}", stop.subcluster));
+        let has_stopped_it = track
+            .stops
+            .iter()
+            .any(|stop| !stop.is_shared && stop.details.release.global.revision >= revision);
+        let is_late = track.changes_global() && track.released().global.revision < revision;
+        if is_late && !has_stopped_it && ![GLOBAL, origin].contains(&name.as_str()) {
+            track.paused_by.get_or_insert_with(|| format!("the stop in {origin}"));
         }
     }
 }
@@ -106,13 +128,17 @@ fn pause_late_subclusters(draft: &mut Draft<'_>, stop: &RolloutStop) {
 fn store_stop(
     draft: &mut Draft<'_>,
     details: &RolloutStop,
-    was_rollout_shared: bool,
+    scope: StopScope,
     planned_waves: usize,
     changes: &[CommittedChange],
     ended: &BTreeMap<String, ReleaseHeads>,
 ) -> Id {
     let origin = &details.subcluster;
-    let mut holders = holders(draft, origin, was_rollout_shared, changes);
+    let mut holders = holders(draft, origin, scope.was_rollout_shared, changes);
+    // The copy in `global` ends with the unproven revisions, so the origin has to answer for the others.
+    if scope.is_late {
+        holders.insert(origin.clone());
+    }
     let is_shared = holders.contains(GLOBAL);
     let mut common_id = details.change;
     if is_shared {
@@ -144,7 +170,7 @@ fn store_stop(
             attempt,
             waves: planned_waves,
             own: ended.get(holder).unwrap_or(&track.stable).own.commit,
-            is_shared,
+            is_shared: is_shared && !(scope.is_late && holder == origin),
             has_own_changes: own_change.is_some(),
         });
         // During a freeze, the candidate may have been undone before it stopped.
@@ -325,7 +351,7 @@ fn is_undone_by_hand(
     if holder == GLOBAL {
         is_global_restored()
     } else if !stop.is_shared {
-        // This is the only copy, so it covers both repositories.
+        // No other copy answers for `global`, so this one covers both repositories.
         is_global_restored() && is_own_restored(changes)
     } else if is_origin || !is_global_restored() {
         // The copy in `global` holds back the halves there.

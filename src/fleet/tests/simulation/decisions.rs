@@ -307,3 +307,22 @@ fn late_stop_of_global_pauses_the_subclusters_that_have_yet_to_get_it() {
     fleet.then(Step::Freeze(WEST, false)).control(WEST, Abort).then(Step::Freeze(LAB, false));
     fleet.wait(LATER).expect(LAB, Paused, &[(1, 3)]);
 }
+
+#[test]
+fn late_stop_of_global_outlasts_the_unrelated_stop_of_another_subcluster() {
+    let mut fleet = Fleet::new();
+    fleet.commit(LAB, 0, Impact::Rejected, Pace::Planned).then(Step::Freeze(WEST, true));
+    fleet.change(GLOBAL, 0).wait(LATER).then(Step::Freeze(WEST, false)).control(WEST, Abort);
+    fleet.then(Step::Commit(CommitSpec::new(LAB, Edit::Revert(1))));
+    assert_eq!(fleet.wait(LATER).0.phase(LAB), Paused);
+}
+
+#[test]
+fn late_stop_of_global_outlasts_the_undo_of_a_newer_change() {
+    let mut fleet = Fleet::new();
+    fleet.then(Step::Freeze(WEST, true)).change(GLOBAL, 0).wait(LATER).change(GLOBAL, 2);
+    fleet.then(Step::Freeze(WEST, false)).control(WEST, Abort);
+    fleet.then(Step::Commit(CommitSpec::new(GLOBAL, Edit::Undo(1))));
+    fleet.wait(LATER).expect(WEST, Stopped, &[(1, 2); 2]);
+    assert_eq!(fleet.control(WEST, Retry).wait(LATER).0.phase(WEST), Complete);
+}
