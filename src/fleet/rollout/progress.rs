@@ -139,9 +139,17 @@ fn progress(
         handled.generation > rollout.generation && handled.release == rollout.candidate.id()
     });
     let Some(response) = response.filter(|_| wave_started.is_some()) else {
+        // A node that was already unhealthy would have installed that candidate without a trial.
+        let has_left_a_trial = || {
+            handled.is_some_and(|handled| {
+                handled.obstacle.is_none()
+                    && agent.current != handled.release
+                    && state.replaced_candidates().any(|release| release == handled.release)
+            })
+        };
         return match (agent.health, wave_started) {
             // The rollout has not changed this node yet, so it is not to blame.
-            (NodeHealth::Unhealthy, _) => Progress::Skipped,
+            (NodeHealth::Unhealthy, _) if !has_left_a_trial() => Progress::Skipped,
             (_, Some(_)) => Progress::Updating,
             (_, None) => Progress::Pending,
         };

@@ -326,3 +326,11 @@ fn late_stop_of_global_outlasts_the_undo_of_a_newer_change() {
     fleet.wait(LATER).expect(WEST, Stopped, &[(1, 2); 2]);
     assert_eq!(fleet.control(WEST, Retry).wait(LATER).0.phase(WEST), Complete);
 }
+
+#[test]
+fn commit_does_not_hide_a_canary_that_has_not_recovered_from_a_crash() {
+    let mut fleet = Fleet::new();
+    fleet.then(Step::Node(0, NodeStep::Crash(1))).change(EAST, 0);
+    fleet.then(Step::Node(0, NodeStep::Sicken(3600))).wait(60).change(EAST, 2);
+    fleet.expect(EAST, Running, &[(1, 1); 2]);
+}
