@@ -18,7 +18,8 @@ section() { # TITLE [BLOCK-GLOB]
     read_blocks migration.md "$1"
     for block in "$blocks"/${2:-*}; do
         host=$(sed -n '1s/^# on //p' "$block")
-        sed -i "1c PATH=/usr/lib/ecconfigd:\$PATH" "$block"
+        # Only on the manager does the reader stay in the shell of the first block.
+        [ "$host" != manager ] || sed -i "1c PATH=/usr/lib/ecconfigd:\$PATH" "$block"
         local responses=()
         ! grep -q -e --username "$block" || responses=("$old_secret")
         check "$1, on $host: $(sed -n 2p "$block")" at "$host" run_block "$block" "${responses[@]}"
@@ -110,6 +111,8 @@ check_within 20 "that server responds" at mta1 responds
 at mta1 in_host install -o ecuser -m 600 /dev/null /var/ecconfigd/logins
 check_within 60 "the new revision becomes stable" is_exportable manager 6
 section "Undo the migration"
+at manager in_host bash -c "cd; $(cat "$blocks/01")" || true
+check_output '^6$' "pasting the undo again loads nothing twice" at manager in_host svnlook youngest /var/ecconfigd/repo/default
 check_same "$WORK/programs" "the original's programs are restored" programs
 check_output 'revision 6' "the original has the new revision" at mta1 old_svn update "$conf"
 check "the node has the new revision" has mta1 third
