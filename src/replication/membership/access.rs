@@ -84,6 +84,9 @@ impl KeyRights {
 
     /// Whether this key belongs to a member, according to the log or to a list from other members, and is not revoked.
     fn is_member(&self, key: &str) -> bool {
+        if self.is_replaced_own_key(key) {
+            return false;
+        }
         // A server that is joining, or has missed the addition of this key, has old admissions, in which the leader may
         // have an earlier key.
         if (!self.state.is_member() || !self.is_in_membership(key))
@@ -97,6 +100,14 @@ impl KeyRights {
         });
         // A leader that runs the previous version may still list a revoked key.
         name.is_some_and(|name| !self.state.current().admissions.has_other_key(&name, key))
+    }
+
+    /// The membership keeps this server's old key until it joins again, which a standalone server never does.
+    fn is_replaced_own_key(&self, key: &str) -> bool {
+        let is_listed_as_own = self.with_newest(|newest| {
+            newest.membership().get_node(&self.state.id).is_some_and(|own| own.key == key)
+        });
+        is_listed_as_own && (self.own_key)().to_string() != key
     }
 
     /// Whether the server with this key is in the newest membership.
@@ -277,5 +288,14 @@ mod tests {
         assert_eq!(rights.right(&key(2)), KeyRight::Nothing);
         assert_eq!(rights.right(&key(3)), KeyRight::Nothing);
         assert_eq!(rights.right(&key(9)), KeyRight::Announce);
+    }
+
+    #[test]
+    fn replaced_key_of_a_standalone_server_has_no_rights() {
+        let (_dir, state, _) = at_m1(&[]);
+        state.put(state_at(1, &[1])).unwrap();
+        let rights = KeyRights::new(Box::new(|| key(9)), state);
+        assert_eq!(rights.right(&key(1)), KeyRight::Nothing);
+        assert_eq!(rights.right(&key(9)), KeyRight::Command);
     }
 }

@@ -20,7 +20,7 @@ pub(crate) struct StateStore {
     pub(crate) database: Arc<Database>,
     pub(super) current: ArcSwap<AppliedState>,
     /// This member's log ID.
-    pub(super) id: u64,
+    pub(crate) id: u64,
     pub(super) announced: ArcSwap<AnnouncedMembers>,
     members_changed: watch::Sender<()>,
     /// The end of the log when it was opened. The repositories may already have the entries up to it.
