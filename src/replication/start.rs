@@ -22,7 +22,7 @@ use super::log::{
 use super::member::{Member, MemberParts};
 use super::raft::RaftEntry;
 use super::stale_log::StaleLog;
-use crate::membership::{Introduction, KeyRights, LocalMembership};
+use crate::membership::{Introduction, KeyRights, LocalMembership, LogDirectory};
 use crate::state_machine::{StateMachine, StateStore};
 use crate::transport::Peers;
 
@@ -122,7 +122,8 @@ impl LogConfig {
         let access = Arc::new(KeyRights::new(Box::new(move || presented.key()), state));
         let tls = self.tls.for_members(access.clone()).map_err(io::Error::other)?;
         let introductions = [self.layout.introduction(), self.layout.cluster_members()];
-        Ok(LocalMembership::new(access, tls.into(), introductions, is_clustered))
+        let log_directory = LogDirectory::new(self.layout.cluster())?;
+        Ok(LocalMembership::new(access, tls.into(), introductions, log_directory, is_clustered))
     }
 
     /// Opens the log. If it is damaged and other members exist, creates a new log for them to fill.

@@ -311,6 +311,8 @@ fn both_of_two_members_can_replace_their_keys() {
     for (number, other) in [(0, 1), (1, 0)] {
         replace_key(&machines, number);
         succeeds(machines.try_join_through(number, other));
+        // A person takes longer to restart the server than that takes to announce itself.
+        std::thread::sleep(std::time::Duration::from_secs(4));
         machines.stop(number);
         machines.start(number);
         machines.catch_up(number);

@@ -231,8 +231,12 @@ async fn announce_to_all(local: &Arc<Member>) -> BTreeMap<String, Vec<MemberInfo
 }
 
 /// Announces this server to one member and returns its member list, which is empty if it does not recognize the key.
-/// Returns `None` if the member does not respond or does not know the membership.
+/// Returns `None` if the member does not respond or does not know the membership, or if this log is obsolete.
 async fn announce_to(local: &Member, member: &MemberInfo) -> Option<Vec<MemberInfo>> {
+    let directory = local.membership.log_directory.clone();
+    if spawn_blocking(move || directory.is_replaced()).await.ok()? {
+        return None;
+    }
     let link = local.machine.peers.link(member, LinkPurpose::Control);
     let response = link.call(ANNOUNCE, local.id.to_string().into_bytes(), REQUEST_TIMEOUT).await;
     match response {

@@ -10,6 +10,7 @@ use rustls::ServerConfig;
 
 use super::access::KeyRights;
 use super::introduction::IntroductionFile;
+use super::log_directory::LogDirectory;
 use crate::Error;
 
 /// The minimum interval between two proposed announcements.
@@ -21,6 +22,7 @@ pub struct LocalMembership {
     /// The TLS configuration for member connections. It rejects keys that have no rights.
     pub tls: Arc<ServerConfig>,
     pub(super) introduction: IntroductionFile,
+    pub(super) log_directory: Arc<LogDirectory>,
     pub(super) announcements: AnnouncementLimit,
     is_removed: AtomicBool,
     is_clustered: AtomicBool,
@@ -32,12 +34,14 @@ impl LocalMembership {
         access: Arc<KeyRights>,
         tls: Arc<ServerConfig>,
         introduction: [PathBuf; 2],
+        log_directory: LogDirectory,
         is_clustered: bool,
     ) -> Self {
         Self {
             access,
             tls,
             introduction: IntroductionFile::new(introduction),
+            log_directory: Arc::new(log_directory),
             announcements: AnnouncementLimit::default(),
             is_removed: AtomicBool::new(false),
             is_clustered: AtomicBool::new(is_clustered),

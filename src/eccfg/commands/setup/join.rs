@@ -1,6 +1,6 @@
 //! `eccfg join`: adds this machine's ecconfigd to a cluster.
 
-use std::fs::{self, DirBuilder};
+use std::fs::{self, DirBuilder, File};
 use std::os::unix::fs::DirBuilderExt;
 
 use ecconfigd_api::output::{BootstrapResult, JoinResult};
@@ -156,9 +156,14 @@ fn join(session: &Session, remote: &mut Remote, key: KeyId) -> Result<(), Error>
     check_cluster_format(format.unwrap_or(IMPLICIT_FORMAT))
         .map_err(|error| Error::refused(error, []))?;
     let body = AdmitRequest { name: own_name(session)?, key: key.to_string() };
+    let directory = session.layout.cluster();
+    // This keeps the running server from announcing its old log under the new admission.
+    let old_log = files::if_present(File::open(&directory)).map_err(Error::file(&directory))?;
+    if let Some(old_log) = &old_log {
+        old_log.lock().map_err(Error::file(&directory))?;
+    }
     // The introduction is opaque to eccfg.
     let introduction: Value = remote.send(Method::POST, "/members", &body)?;
-    let directory = session.layout.cluster();
     let file = session.layout.introduction();
     // The log of an earlier membership is obsolete.
     files::rename_aside(&directory, "before-joining").map_err(Error::file(&directory))?;
