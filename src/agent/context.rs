@@ -72,6 +72,9 @@ pub trait AgentHost {
     /// Stores any member list that the connection has received since the last call. Returns whether there was one.
     fn learn_members(&self, remote: &mut Remote) -> bool;
 
+    /// Whether the key of the connection's server has stayed trusted since the handshake.
+    fn still_trusts(&self, remote: &Remote) -> bool;
+
     /// Which servers to trust with these credentials, and which key to present.
     fn tls(&self, credentials: &Credentials) -> Result<ClientConfig, Error>;
 
@@ -188,6 +191,10 @@ pub(crate) mod tests {
         }
 
         fn has_node_login(&self) -> bool {
+            unreachable!()
+        }
+
+        fn still_trusts(&self, _: &Remote) -> bool {
             unreachable!()
         }
 

@@ -69,6 +69,10 @@ impl AgentHost for Session {
         Session::learn_members(self, remote)
     }
 
+    fn still_trusts(&self, remote: &Remote) -> bool {
+        Session::still_trusts(self, remote)
+    }
+
     fn tls(&self, credentials: &Credentials) -> Result<ClientConfig, Error> {
         Ok(Session::tls(self, credentials)?)
     }
@@ -146,6 +150,10 @@ impl AgentHost for CommandHost<'_> {
 
     fn learn_members(&self, remote: &mut Remote) -> bool {
         AgentHost::learn_members(self.session, remote)
+    }
+
+    fn still_trusts(&self, remote: &Remote) -> bool {
+        self.session.still_trusts(remote)
     }
 
     fn tls(&self, credentials: &Credentials) -> Result<ClientConfig, Error> {

@@ -307,3 +307,21 @@ fn twenty_concurrent_commits_through_three_members_each_become_one_revision() {
     }
     machines.assert_same("default");
 }
+
+#[test]
+fn watch_drops_a_connection_whose_key_is_no_longer_trusted() {
+    let machines = Machines::standalone(2);
+    let dir = scratch_dir();
+    let node = Node::bootstrap(&machines, dir.path(), "mta1");
+    let log = fs::File::create(node.etc("log")).unwrap();
+    let _watch = Watch(node.eccfg(&["watch"]).stderr(log).spawn().unwrap());
+    succeeds(machines.push(0, "default", "a.txt", "trusted"));
+    eventually("the node is connected", || node.read("conf/a.txt") == "trusted");
+
+    let pins = node.read(".eccfg/trust").replace(&key(&machines, 0), &key(&machines, 1));
+    fs::write(node.etc(".eccfg/trust"), pins).unwrap();
+    succeeds(machines.push(0, "default", "a.txt", "untrusted"));
+
+    eventually("the node disconnects", || node.read("log").contains("no longer trusted"));
+    assert_eq!(node.read("conf/a.txt"), "trusted");
+}

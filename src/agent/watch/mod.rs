@@ -301,7 +301,7 @@ impl Watch<'_> {
     }
 
     /// Sends one long poll, which the server holds for up to `wait`. Fails if the node has been relocated to another
-    /// server meanwhile, so that the caller connects again.
+    /// server or key meanwhile, so that the caller connects again.
     fn poll(
         &mut self,
         remote: &mut Remote,
@@ -321,6 +321,13 @@ impl Watch<'_> {
                     "disconnecting from {}, because this node was relocated to {origin}",
                     remote.address()
                 ),
+                [],
+            ));
+        }
+        if !self.context.host.still_trusts(remote) {
+            let server = remote.address();
+            return Err(Error::refused(
+                format!("disconnecting from {server}, whose key is no longer trusted"),
                 [],
             ));
         }

@@ -22,6 +22,12 @@ impl Session {
         Ok(is_auto.then(|| KnownMembers::load(&self.layout)))
     }
 
+    /// Whether a new connection would still accept the key of this one's server. False if that is unknown.
+    pub(crate) fn still_trusts(&self, remote: &Remote) -> bool {
+        let key = KeyId::of(remote.certificate());
+        key.is_ok_and(|key| is_stored_key(&self.layout, key).unwrap_or(false))
+    }
+
     /// Stores any member list received since the last call, and returns whether there was one. Errors are ignored.
     pub(crate) fn learn_members(&self, remote: &mut Remote) -> bool {
         let Some(list) = remote.take_members() else { return false };
@@ -70,9 +76,12 @@ impl Session {
         list: &str,
         sender: &PinnedKey,
     ) -> Result<(), Error> {
+        // Only a stored key can vouch for other keys, which then receive the stored credentials.
+        if !is_stored_key(&self.layout, sender.key)? {
+            return Ok(());
+        }
         let origin = match (&self.user, working_copy) {
-            // Only a stored key can vouch for other keys, which then receive the stored token.
-            (Some(user), _) if is_stored_key(&self.layout, sender.key)? => user.server.clone(),
+            (Some(user), _) => user.server.clone(),
             // A working copy in another location may belong to another cluster.
             (None, Some(own)) if is_node_working_copy(self.agent(), own)? => own.origin()?,
             _ => return Ok(()),
@@ -104,7 +113,9 @@ impl Session {
 
 /// Whether the files in `layout` trust this key. With CAs, learned keys are not used, so any key passes.
 fn is_stored_key(layout: &Layout, key: KeyId) -> Result<bool, Error> {
-    let TrustStore::Keys(pins) = TrustStore::load(layout)? else { return Ok(true) };
+    let TrustStore::Keys(pins) = TrustStore::load(layout)?.with_local_server(layout) else {
+        return Ok(true);
+    };
     let members = KnownMembers::load(layout);
     Ok(pins.iter().map(|pin| pin.key).chain(members.trusted_keys()).any(|known| known == key))
 }
