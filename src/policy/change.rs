@@ -63,15 +63,6 @@ impl ConfigChange<'_> {
             && !self.is_proposal
     }
 
-    /// Whether the change must pass [`Self::authorize_revisions`].
-    pub fn must_append_revisions(&self, active: &ActiveSettings) -> bool {
-        // Root restores the rules by a revision of `global`, so nobody may replace those with forged ones.
-        !self.is_proposal
-            && (self.subcluster == GLOBAL
-                || !matches!(self.source, ChangeSource::Push)
-                || is_protected(active, self.subcluster, self.account))
-    }
-
     /// Ensures that only authorized commits become revisions. `appended` is the number of commits on the first-parent
     /// path from the new tip to the current revision, or `None` if that path does not lead there.
     ///
@@ -217,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn revisions_are_only_appended_while_a_rule_applies() {
+    fn revisions_are_only_appended() {
         let push = ConfigChange {
             subcluster: "west",
             account: "admin",
@@ -225,14 +216,9 @@ mod tests {
             is_proposal: false,
             commit: Id::ZERO,
         };
-        for text in ["approval { }", "writers \"*\" { accounts = ( postmaster ) }", "invalid {"] {
-            assert!(push.must_append_revisions(&active(text)), "{text}");
-        }
-        assert!(!push.must_append_revisions(&active("approval \"east\" { }")));
         assert_eq!(push.authorize_revisions(None), Err(PolicyRejection::Renumbers));
         assert_eq!(push.authorize_revisions(Some(2)), Ok(()));
         let whole = ConfigChange { source: ChangeSource::Server, ..push };
-        assert!(whole.must_append_revisions(&active("")));
         assert!(whole.authorize_revisions(Some(1)).is_ok());
         assert!(whole.authorize_revisions(Some(2)).is_err());
     }

@@ -226,11 +226,9 @@ impl ToMessage for PolicyRejection {
                 "copy the files into a working copy of {subcluster}, and commit them with \
                  --signing-key FILE"
             )),
-            Self::Renumbers => {
-                Message::new("this push would renumber the revisions of a protected subcluster")
-                    .note("the latest revision must be the first parent of a merge")
-                    .hint("to put your commits on top of it, run `git pull --rebase origin boot`")
-            }
+            Self::Renumbers => Message::new("this push would renumber existing revisions")
+                .note("the latest revision must be the first parent of a merge")
+                .hint("to put your commits on top of it, run `git pull --rebase origin boot`"),
             Self::SeveralRevisions { count } => Message::new(format!(
                 "this change would create {count} revisions, but only its result was reviewed"
             ))

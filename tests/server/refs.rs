@@ -429,33 +429,18 @@ fn merge_is_one_revision() {
 }
 
 #[test]
-fn merge_with_swapped_parents_renumbers_revisions_and_warns() {
+fn merge_cannot_renumber_revisions() {
     let (server, clone) = server_and_clone();
-    let other = server.git().clone_of("default");
-    for file in ["default/a.conf", "default/b.conf"] {
-        other.push_file(file, "theirs\n");
-    }
-    assert_eq!(server.revision("default"), 3);
-    clone.write("default/c.conf", "mine\n");
+    server.git().clone_of("default").push_file("a.txt", "theirs\n");
+    clone.write("b.txt", "mine\n");
     clone.commit("Mine");
     // `git pull` makes the server's head the second parent.
     succeeds(clone.git(&["pull", "--quiet", "--no-rebase", "--no-edit"]));
-    succeeds(clone.git(&["push", "--quiet"]));
-    assert_eq!(server.revision("default"), 3);
-    let warning = "the last 2 revision numbers now refer to different commits";
-    let log = server.log();
-    assert!(log.lines().any(|line| line.contains(" WARN ") && line.contains(warning)), "{log}");
-}
+    assert!(fails(clone.git(&["push"])).contains("`git pull --rebase origin boot`"));
 
-#[test]
-fn revisions_of_global_cannot_be_renumbered() {
-    let server = Server::start();
-    let clone = server.git().clone_of("global");
-    server.git().clone_of("global").push_file("a.conf", "theirs\n");
-    clone.write("b.conf", "mine\n");
-    clone.commit("Mine");
-    succeeds(clone.git(&["pull", "--quiet", "--no-rebase", "--no-edit"]));
-    assert!(fails(clone.git(&["push"])).contains("would renumber"));
+    succeeds(clone.git(&["pull", "--rebase", "origin", "boot"]));
+    succeeds(clone.git(&["push"]));
+    assert_eq!(server.revision("default"), 3);
 }
 
 fn server_and_clone() -> (Server, Clone) {

@@ -29,7 +29,7 @@ pub(super) fn check(
     live: Oid,
     paths: &[String],
 ) -> Result<Option<PolicyRejection>, Error> {
-    if change.must_append_revisions(active) {
+    if !change.is_proposal {
         let appended = appended_revisions(repository, live, change.commit.into())?;
         if let Err(rejection) = change.authorize_revisions(appended) {
             return Ok(Some(rejection));
@@ -190,17 +190,15 @@ fn appended_revisions(
     tip: Oid,
 ) -> Result<Option<usize>, Error> {
     let mut commit = tip;
-    for count in 0..=MAX_COMMITS {
-        if commit == live {
-            return Ok(Some(count));
-        }
+    let mut count = 0;
+    while commit != live {
+        count += 1;
         if commit.is_zero() {
             return Ok(None);
         }
         commit = repository.find_commit(commit)?.parent_ids().next().unwrap_or(Oid::ZERO_SHA1);
     }
-    // Either the push has too many commits, which this reports, or the path has passed `live`.
-    new_commits(repository, live, tip).map(|_| None)
+    Ok(Some(count))
 }
 
 /// The files that any of the new commits changes.

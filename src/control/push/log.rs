@@ -132,23 +132,6 @@ impl Push<'_> {
             );
         }
     }
-
-    /// Warns if revision numbers now refer to different commits.
-    pub(crate) fn warn_renumbered(&self, revisions: usize) {
-        if revisions == 0 {
-            return;
-        }
-        let who = self.caller.label();
-        let name = self.subcluster.name();
-        tracing::warn!(
-            account = self.caller.account().name,
-            subcluster = %name,
-            revisions,
-            "{who} pushed a merge to {name} that reorders its history, so the last {revisions} \
-             revision numbers now refer to different commits; use commit IDs for those revisions, \
-             and `git pull --rebase` in the future",
-        );
-    }
 }
 
 fn describe_update(command: &RefCommand, subcluster: &str) -> String {

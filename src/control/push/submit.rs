@@ -192,9 +192,6 @@ impl<'a> NewChange<'a> {
         let mut applied = result?;
         // A resubmitted entry succeeds even if its results cannot be looked up.
         applied.resize_with(self.parts.len(), Default::default);
-        for (part, applied) in self.parts.iter().zip(&applied) {
-            self.push_to(part).warn_renumbered(applied.renumbered);
-        }
         Ok(AcceptedChange { applied, blocked: waiting::newly_blocked(self, Some(&before)) })
     }
 
