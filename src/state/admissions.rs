@@ -1,11 +1,13 @@
 //! The servers that administrators have admitted to the cluster.
 
+use std::collections::BTreeSet;
+
 use ecconfigd_momentum::is_same_node;
 use serde::{Deserialize, Serialize};
 
 use crate::{Credential, State, StateTable};
 
-/// The first format with [`Admission::parent`].
+/// The first format with [`Admission::parent`] and [`Admission::admitted_by`].
 const PARENT_FORMAT: u32 = 14;
 
 /// The admitted servers, by host name.
@@ -22,6 +24,9 @@ pub struct Admission {
     /// The credential that has admitted the server. Until the server announces itself, the admission ends with it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parent: Option<Credential>,
+    /// The accounts that have led to the admission, as in [`crate::Creator::accounts`].
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub admitted_by: BTreeSet<String>,
 }
 
 /// Applies [`crate::Command::AdmitMember`].
@@ -29,7 +34,12 @@ pub(crate) fn admit_member(state: &mut State, name: &str, key: &str, sender: &Cr
     state.admissions.admit(name.to_owned(), key.to_owned());
     let is_unused = state.admissions.0.get(name).is_some_and(|admission| admission.id.is_none());
     if is_unused && state.format() >= PARENT_FORMAT {
-        let admission = Admission { key: key.to_owned(), id: None, parent: Some(sender.clone()) };
+        let admission = Admission {
+            key: key.to_owned(),
+            id: None,
+            parent: Some(sender.clone()),
+            admitted_by: state.creator_of(sender).accounts,
+        };
         state.admissions.0.insert(name.to_owned(), admission);
     }
 }
@@ -45,17 +55,19 @@ impl Admissions {
             return;
         }
         let mut id = None;
+        let mut admitted_by = BTreeSet::new();
         if !key.is_empty() {
             let before = self.0.clone();
             for (other, old) in before.iter().filter(|(other, _)| is_same_node(other, &name)) {
                 // A server that only changed the form of its name keeps its log.
                 if id.is_none() && old.key == key {
                     id = old.id;
+                    admitted_by.clone_from(&old.admitted_by);
                 }
                 self.0.remove(other);
             }
         }
-        self.0.insert(name, Admission { key, id, parent: None });
+        self.0.insert(name, Admission { key, id, parent: None, admitted_by });
     }
 
     /// Revokes the unused admissions whose parent could no longer create them.
@@ -89,10 +101,10 @@ impl Admissions {
 
     /// Records the log ID of the server with this key. Does nothing if it has not been admitted.
     pub fn announced(&mut self, key: &str, id: u64) {
-        if let Some((name, _)) = self.by_key(key) {
+        if let Some((name, admission)) = self.by_key(key) {
             self.0.insert(
                 name.clone(),
-                Admission { key: key.to_owned(), id: Some(id), parent: None },
+                Admission { id: Some(id), parent: None, ..admission.clone() },
             );
         }
     }

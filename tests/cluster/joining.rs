@@ -162,3 +162,17 @@ fn founding_member_that_lost_its_disk_catches_up() {
     });
     machines.assert_same("default");
 }
+
+#[test]
+fn impact_of_an_account_names_the_servers_that_it_has_admitted() {
+    let machines = Machines::cluster(2);
+    let other =
+        json!({ "name": "postmaster", "role": "administrator", "password": "kettle-91-Marsh-oak" });
+    let created = machines.curl(0, "/accounts").json("POST", other);
+    assert_eq!(created.status, 201, "{created:?}");
+
+    let reply = machines.curl(0, "/accounts/admin/impact").send();
+
+    let impact: serde_json::Value = serde_json::from_slice(&reply.body).unwrap();
+    assert_eq!(impact["servers"], json!(["m1"]));
+}

@@ -26,6 +26,9 @@ pub struct RevocationImpact {
     /// The nodes that the credential, or one of those accounts, has registered. Their keys stay valid unless they are
     /// revoked too.
     pub nodes: Vec<RegisteredKey>,
+    /// The servers that the account, or one of those accounts, has admitted. They stay members.
+    #[serde(default)]
+    pub servers: Vec<String>,
     /// The secrets that the credential could read, directly or by registering a node.
     pub secrets: Vec<ReadableSecrets>,
 }
@@ -51,6 +54,9 @@ impl RevocationImpact {
         }
         if !self.nodes.is_empty() {
             facts.push(("Has registered the nodes", self.node_names()));
+        }
+        if !self.servers.is_empty() {
+            facts.push(("Has admitted the servers", self.servers.join(", ")));
         }
         facts.extend(
             self.secrets.iter().map(|secrets| ("Could read the secrets", secrets.describe())),

@@ -78,6 +78,11 @@ impl Forecast {
             let derived =
                 others.filter(|(_, other)| other.ancestors().any(|ancestor| ancestor == name));
             impact.accounts = derived.map(|(name, _)| name.clone()).collect();
+            let admitted = after
+                .admissions
+                .admitted()
+                .filter(|(_, admission)| admission.admitted_by.contains(name));
+            impact.servers = admitted.map(|(server, _)| server.clone()).collect();
         }
         impact.secrets = readable_secrets(planner, &subject);
 

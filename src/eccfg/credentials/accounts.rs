@@ -10,8 +10,8 @@ use ecconfigd_base::time::format_utc;
 use serde::Serialize;
 
 use super::{
-    CredentialService, clean, confirm_revocation, print_aftermath, print_facts, print_table,
-    require_confirmed,
+    CredentialService, clean, confirm_revocation, print_aftermath, print_facts,
+    print_remaining_servers, print_table, require_confirmed,
 };
 use crate::Error;
 use crate::cli::args::{AccountCommand, NewAccountOptions, PasswordOptions, RevocationOptions};
@@ -188,6 +188,7 @@ fn set_password<S: CredentialService>(
             "If the old password was stolen, remove the nodes and accounts that you do not know.",
         );
     }
+    print_remaining_servers(output, &impact);
     Ok(AccountResult { impact: Some(impact), ..result_of(&update) })
 }
 

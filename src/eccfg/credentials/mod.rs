@@ -146,8 +146,19 @@ fn print_aftermath(output: Output, impact: &RevocationImpact, options: Revocatio
             clean(&impact.accounts.join(", "))
         ));
     }
+    print_remaining_servers(output, impact);
     if !impact.secrets.is_empty() {
         output.info("If the credential was stolen, replace the secrets that it could read.");
+    }
+}
+
+/// Removing members by themselves could cost the cluster its quorum, so a person has to decide.
+fn print_remaining_servers(output: Output, impact: &RevocationImpact) {
+    if !impact.servers.is_empty() {
+        output.info(format_args!(
+            "The servers {} keep full access. To remove one, run `ecconfigd members remove NAME`.",
+            clean(&impact.servers.join(", "))
+        ));
     }
 }
 
