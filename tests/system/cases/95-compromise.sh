@@ -111,7 +111,7 @@ check "the intruder commits" at cm1 change "of the intruder"
 
 blocks=$WORK/break-in-$$
 read_blocks security.md "After a break-in"
-check_equal 9 "$(find "$blocks" -type f | wc -l)" "docs/security.md has the expected command blocks"
+check_equal 10 "$(find "$blocks" -type f | wc -l)" "docs/security.md has the expected command blocks"
 read_continuously &
 clients=$!
 
@@ -166,7 +166,8 @@ sed -i "1i XDG_CONFIG_HOME=$laptop_config" "$blocks/08"
 check "the other laptop logs in again" at cm1 block 8 "$new_secret"
 check "it works with the new key" at cm1 on_laptop token list
 check_code 1 "it trusts the stolen key under no name" at cm1 in_host grep -rF "$stolen_pin" "$laptop_config"
-check "review the changes" at cm1 block 9 "$new_secret" "$new_secret"
+check "review global" at cm1 block 9 "$new_secret" "$new_secret"
+check "review the changes" at cm1 block 10 "$new_secret" "$new_secret"
 last_output_has 'of the intruder' >"$WORK/log" || true
 check "the log shows the intruder's commit" test -s "$WORK/log"
 touch "$WORK/clients-end"

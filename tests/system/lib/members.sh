@@ -15,7 +15,7 @@ ecconfigd=/opt/msys/ecelerity/sbin/ecconfigd
 block() { # NUMBER RESPONSES…
     local number=$1
     shift
-    run_block "$blocks/0$number" "$@"
+    run_block "$blocks/$(printf %02d "$number")" "$@"
 }
 fingerprint() {
     openssl x509 -noout -fingerprint -sha256 -in "$(state_dir)/apache/server.crt" | sed 's/.*=/SHA256:/'
