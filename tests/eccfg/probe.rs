@@ -240,22 +240,43 @@ fn later_breakage_is_reverted_by_a_new_agent_without_a_server() {
     assert_eq!(site.node.read("a.conf"), "250 550");
 }
 
+/// An `ECCFG_LISTENERS` command whose listener is public unless the loaded file contains `LOCAL`.
+fn listeners_command(site: &Site) -> String {
+    let port = site.endpoint.port();
+    let file = site.node.etc("loaded");
+    format!("grep -q LOCAL '{}' && echo 127.0.0.1:{port} || echo 0.0.0.0:{port}", file.display())
+}
+
 #[test]
-fn change_that_leaves_only_loopback_listeners_is_reverted() {
+fn change_that_leaves_only_loopback_listeners_is_reverted_even_after_an_undo() {
     let site = Site::new("probe { }");
     let _peer = HealthyPeer::of(&site.server);
-    let port = site.endpoint.port();
-    let file = site.node.conf.join("a.conf");
-    let listeners = format!(
-        "grep -q LOCAL '{}' && echo 127.0.0.1:{port} || echo 0.0.0.0:{port}",
-        file.display()
-    );
+    let listeners = listeners_command(&site);
     let variables = [("ECCFG_LISTENERS", listeners.as_str())];
     assert!(site.update("250 550 SIZE", &variables).0);
+    site.clone.push_file("a.conf", "250 550");
 
     let (is_kept, printed) = site.update("250 550 LOCAL", &variables);
 
     assert!(!is_kept && printed.contains("only on loopback addresses"), "{printed}");
+}
+
+#[test]
+fn retry_on_a_new_node_and_undo_of_an_exposure_may_close_a_port() {
+    let site = Site::new("probe { }");
+    let _peer = HealthyPeer::of(&site.server);
+    let listeners = listeners_command(&site);
+    let variables = [("ECCFG_LISTENERS", listeners.as_str())];
+    let assert_closes = |arguments: &[&str]| {
+        let output = site.eccfg(arguments).envs(variables).output().unwrap();
+        assert_eq!(site.loaded(), "250 550 LOCAL", "{}", text(&output));
+    };
+    site.clone.push_file("a.conf", "250 550 LOCAL");
+    assert_closes(&["pull", "--retry"]);
+
+    assert!(site.update("250 550 SIZE", &variables).0);
+    site.clone.push_file("b.conf", "");
+    assert_closes(&["revert-revision", "--yes", "4"]);
 }
 
 #[test]

@@ -56,6 +56,7 @@ pub fn take_baseline(
     rules: &ProbeRules,
     before: ReleaseId,
     after: ReleaseId,
+    may_hide: impl Fn(u16) -> bool,
 ) -> Result<ProbeBaseline, Error> {
     let (old_listeners, new_listeners) = match installed_listeners(context)? {
         // A command knows only the installed configuration, so `follow_installed_listeners` runs it again after the reload.
@@ -71,6 +72,7 @@ pub fn take_baseline(
     let round = run_with_retry(context, &targets, MAX_REPLY_TIMEOUT);
     let mut baseline = ProbeBaseline::new(rules, targets, &round);
     baseline.note_public(running);
+    baseline.allow_hiding(may_hide);
 
     let failed = round.problems().filter(|result| result.has_failed());
     let mut failures: Vec<String> = failed.map(ToString::to_string).collect();
@@ -140,6 +142,9 @@ pub fn verify_all(context: Context<'_>, baseline: &ProbeBaseline) -> Result<(), 
         failure
             .notes
             .push("if that is intended, comment out the probe stanza for this rollout".to_owned());
+        failure.notes.push(
+            "for the first release of a new node, `eccfg pull --retry` confirms it".to_owned(),
+        );
         return Err(failure);
     }
     verify_sessions(context, baseline)?;

@@ -71,6 +71,9 @@ impl Execution<'_> {
         let baseline = self.events.baseline.take();
         if matches!(result, Some(ActionResult::Installed { .. })) {
             self.add_local_commits_to_hook(before.installed, checked_out);
+            if let Some(baseline) = &baseline {
+                probe::note_private_ports(self, before, baseline);
+            }
             probe::start_guard(self, baseline);
             self.update.context.warn_if_hidden(check::VARIABLE);
         }

@@ -4,6 +4,7 @@
 //! *guard* stores that baseline until the release is stable, so that each health check can repeat them.
 
 use ecconfigd_api::{AssignmentKind, NodeFailure, ProbeRules, ReleaseId};
+use ecconfigd_fleet::agent::AgentMemory;
 use ecconfigd_fleet::probe::ProbeBaseline;
 
 use super::Execution;
@@ -26,16 +27,34 @@ pub(super) fn baseline(
         return Ok(None);
     }
     let loaded = run.state.memory.installed.unwrap_or(run.current);
-    let mut baseline =
-        take_baseline(run.update.context, run.working_copy, &rules, loaded, release)?;
-    if run.state.memory.may_hide_ports(&files, release) {
-        baseline.allow_hiding();
+    let may_hide = |port| may_hide_port(run, release, port);
+    take_baseline(run.update.context, run.working_copy, &rules, loaded, release, may_hide).map(Some)
+}
+
+/// Whether `release` may restrict a public port to loopback addresses.
+fn may_hide_port(run: &Execution<'_>, release: ReleaseId, port: u16) -> bool {
+    let memory = &run.state.memory;
+    // Only a person knows whether a new node has a distribution's default configuration, or is receiving mail.
+    if memory.installed.is_none() {
+        return run.update.mode.retries_rejected;
     }
-    Ok(Some(baseline))
+    let is_undo = memory.is_undoing && release == run.response.assignment.stable.id();
+    is_undo && run.state.private_ports.contains(&port)
 }
 
 fn own_rules(run: &Execution<'_>) -> Option<ProbeRules> {
     run.commands.probe.apply(run.state.probe_rules.as_ref()?)
+}
+
+/// Remembers the ports that were private `before` a trial, so that an undo can close them again.
+pub(super) fn note_private_ports(
+    run: &mut Execution<'_>,
+    before: &AgentMemory,
+    baseline: &ProbeBaseline,
+) {
+    if before.installed.is_some() && before.installed == before.last_stable {
+        run.state.private_ports.extend(&baseline.private_ports);
+    }
 }
 
 /// Keeps the baseline of the release that has just been installed, if it has a bake ahead of it.

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use super::{EVERY_ATTEMPT, MAX_FAILURES, NodeFiles};
 use crate::keep_last;
 
-/// Maximum length of [`AgentMemory::earlier_options`] and [`AgentMemory::earlier_stable`].
-const MAX_EARLIER: usize = 8;
+/// Maximum length of [`AgentMemory::earlier_options`].
+const MAX_EARLIER_OPTIONS: usize = 8;
 
 /// What a node remembers between updates and across reboots.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,9 +34,6 @@ pub struct AgentMemory {
     pub awaits_mail_server: bool,
     /// The last release that was installed while it was stable.
     pub last_stable: Option<ReleaseId>,
-    /// The stable releases that the node has left for other files, newest last.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub earlier_stable: Vec<ReleaseId>,
     /// Whether the mail server may be running other files than the checked-out ones, and has to reload.
     pub reload_pending: bool,
     /// The result of the last health check.
@@ -197,14 +194,6 @@ impl AgentMemory {
             && self.last_stable.is_some_and(|stable| files.has_same_files(stable, release))
     }
 
-    /// Whether `release` may take ports away from other hosts. It must have files that were stable on this node, and be
-    /// either an undo or the first release, which replaces a configuration that nobody has committed.
-    pub fn may_hide_ports(&self, files: &impl NodeFiles, release: ReleaseId) -> bool {
-        let mut stable = self.earlier_stable.iter().chain(&self.last_stable);
-        (self.is_undoing || self.installed.is_none())
-            && stable.any(|stable| files.has_same_files(*stable, release))
-    }
-
     /// Whether the mail server may load `release` without the node's check. A revert to the very files that have passed
     /// must not depend on it, because the bad release may have taken away the network, disk space or mail server that it
     /// needs. `has_new_edits` is called only during a revert.
@@ -288,7 +277,6 @@ impl AgentMemory {
 
         // Without waves, a node takes every release for stable until now.
         self.last_stable.take_if(|release| files.is_newer(*release, stable));
-        self.earlier_stable.retain(|release| !files.is_newer(*release, stable));
 
         let allowed = [Some(assignment.release.id()), Some(stable), self.last_stable];
         let must_leave = |release: &ReleaseId| !allowed.contains(&Some(*release));
@@ -312,24 +300,16 @@ impl AgentMemory {
             && self.earlier_options.iter().any(|earlier| !files.may_need_restart(*earlier, release))
     }
 
-    /// Remembers the installed release, so that a later undo is recognized. Must be called before `release` becomes the
-    /// installed one.
-    pub(super) fn note_departure(&mut self, files: &impl NodeFiles, release: ReleaseId) {
-        if let Some(left) = self.installed
-            && self.last_stable == Some(left)
-            && !files.has_same_files(left, release)
-        {
-            self.earlier_stable.push(left);
-            keep_last(&mut self.earlier_stable, MAX_EARLIER);
-        }
-
+    /// Remembers the installed release if `release` changes an option that needs a restart, so that a later undo of
+    /// that change is recognized. Must be called before `release` becomes the installed one.
+    pub(super) fn note_restart_options(&mut self, files: &impl NodeFiles, release: ReleaseId) {
         self.may_have_restarted |= self.restores_options(files, release);
         if let Some(left) = self.installed
             && files.may_need_restart(left, release)
         {
             self.earlier_options.push(left);
         }
-        keep_last(&mut self.earlier_options, MAX_EARLIER);
+        keep_last(&mut self.earlier_options, MAX_EARLIER_OPTIONS);
     }
 
     /// Records the start of a trial. Assumes the worst, because this is what the next run finds if the node crashes

@@ -338,7 +338,7 @@ impl AgentRun {
         // A retreat starts without a health check, so the result may be from an earlier run.
         memory.was_unhealthy = !is_trial && memory.health == NodeHealth::Unhealthy;
 
-        memory.note_departure(files, release);
+        memory.note_restart_options(files, release);
         memory.recovery_runs = 0;
         memory.awaits_mail_server |= !self.request.has_mail_server && memory.installed.is_none();
         memory.installed = Some(release);
@@ -797,25 +797,6 @@ mod tests {
             update(&mut memory, release(2), assignment_of(release(2)), &[unhealthy, fix, reload]);
 
         assert_eq!(next, AgentAction::Restart);
-    }
-
-    #[test]
-    fn only_files_that_were_stable_may_hide_ports() {
-        let [first, second, new] = [1, 2, 3].map(|revision| release(revision).id());
-        let files = CheckedOut(first);
-        let mut memory = AgentMemory::bootstrapped(first, None);
-        assert!(memory.may_hide_ports(&files, first));
-        assert!(!memory.may_hide_ports(&files, new));
-
-        memory.installed = Some(first);
-        memory.note_departure(&files, second);
-        memory.installed = Some(second);
-        memory.last_stable = Some(second);
-        assert!(!memory.may_hide_ports(&files, first));
-
-        memory.is_undoing = true;
-        assert!(memory.may_hide_ports(&files, first));
-        assert!(!memory.may_hide_ports(&files, new));
     }
 
     #[test]
