@@ -15,8 +15,8 @@ use crate::probe::{
     verify_all,
 };
 
-/// The baseline for a trial of `release`. `None` without a `probe` stanza, and on the way back from a stopped release,
-/// which must not set the standard for the stable one.
+/// The baseline for a trial of `release`. `None` without a `probe` stanza. On the way back from a stopped release, it
+/// has what passed before that one, which must not set the standard for the stable one.
 pub(super) fn baseline(
     run: &Execution<'_>,
     release: ReleaseId,
@@ -24,7 +24,11 @@ pub(super) fn baseline(
     let Some(rules) = own_rules(run) else { return Ok(None) };
     let files = CheckedOutFiles::new(run.working_copy, run.current);
     if run.state.memory.is_way_back(&files, release) {
-        return Ok(None);
+        let mut earlier = status::passed_before(&run.working_copy.paths.state, run.current);
+        if let Some(earlier) = &mut earlier {
+            earlier.follow_rules(&rules);
+        }
+        return Ok(earlier);
     }
     let loaded = run.state.memory.installed.unwrap_or(run.current);
     let may_hide = |port| may_hide_port(run, release, port);
