@@ -219,6 +219,20 @@ impl AgentMemory {
         })
     }
 
+    /// Whether the mail server has not recovered from the interrupted trial of a candidate that `release` builds on.
+    pub(super) fn is_down_since_trial(
+        &self,
+        files: &impl NodeFiles,
+        assignment: &Assignment,
+        release: ReleaseId,
+    ) -> bool {
+        let is_predecessor = |interrupted: &ReleaseId| {
+            self.is_watched(assignment, files, *interrupted)
+                && files.is_newer(release, *interrupted)
+        };
+        (self.is_recovering || self.has_given_up) && self.interrupted.iter().any(is_predecessor)
+    }
+
     /// The releases that the node must not try again. The retry of a rollout does not apply to a held node.
     pub(super) fn unretried_failures(
         &self,

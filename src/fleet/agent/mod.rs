@@ -336,7 +336,9 @@ impl AgentRun {
             || before.installed.is_none_or(|old| !files.has_same_files(old, release));
         memory.is_recovering |= memory.has_given_up && !is_trial && has_new_files();
         // A retreat starts without a health check, so the result may be from an earlier run.
-        memory.was_unhealthy = !is_trial && memory.health == NodeHealth::Unhealthy;
+        memory.was_unhealthy = !is_trial
+            && memory.health == NodeHealth::Unhealthy
+            && !memory.is_down_since_trial(files, &self.assignment, release);
 
         memory.note_restart_options(files, release);
         memory.recovery_runs = 0;

@@ -334,3 +334,11 @@ fn commit_does_not_hide_a_canary_that_has_not_recovered_from_a_crash() {
     fleet.then(Step::Node(0, NodeStep::Sicken(3600))).wait(60).change(EAST, 2);
     fleet.expect(EAST, Running, &[(1, 1); 2]);
 }
+
+#[test]
+fn commit_to_the_same_file_does_not_hide_that_canary_either() {
+    let mut fleet = Fleet::new();
+    fleet.then(Step::Node(0, NodeStep::Crash(1))).change(EAST, 0);
+    fleet.then(Step::Node(0, NodeStep::Sicken(3600))).wait(60).change(EAST, 1);
+    fleet.wait(LATER).expect(EAST, Stopped, &[(1, 1); 2]);
+}
