@@ -108,6 +108,8 @@ check "the intruder admits a server" at cm1 admit_rogue_server
 at cm3 steal_key
 check "the intruder has cm3's key" at cm1 opens_with_stolen_key
 check "the intruder commits" at cm1 change "of the intruder"
+at cm1 git_admin clone --quiet "$(at cm1 repository global)" "$WORK/intruder"
+check "the intruder commits to global" at cm1 commit "$WORK/intruder" planted.txt planted
 
 blocks=$WORK/break-in-$$
 read_blocks security.md "After a break-in"
@@ -166,7 +168,9 @@ sed -i "1i XDG_CONFIG_HOME=$laptop_config" "$blocks/08"
 check "the other laptop logs in again" at cm1 block 8 "$new_secret"
 check "it works with the new key" at cm1 on_laptop token list
 check_code 1 "it trusts the stolen key under no name" at cm1 in_host grep -rF "$stolen_pin" "$laptop_config"
+sed -i "s/ 9$/ $(git -C "$WORK/intruder" rev-list --count HEAD)/" "$blocks/09"
 check "review global" at cm1 block 9 "$new_secret" "$new_secret"
+check_code 1 "the planted file is gone" at cm1 in_host test -e /opt/msys/ecelerity/etc/conf/global/planted.txt
 check "review the changes" at cm1 block 10 "$new_secret" "$new_secret"
 last_output_has 'of the intruder' >"$WORK/log" || true
 check "the log shows the intruder's commit" test -s "$WORK/log"
