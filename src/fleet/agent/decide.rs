@@ -215,7 +215,10 @@ impl AgentRun {
             return (way_back.unwrap_or(current), AgentOutcome::Offline);
         }
         // A node that could not return to the stable release has to keep reporting that.
-        let is_stranded = self.has_failed(memory, wanted) && memory.last_stable == Some(current);
+        let is_stranded = memory.last_stable == Some(current)
+            && memory
+                .unretried_failures(&self.assignment)
+                .any(|failed| failed == wanted || files.has_same_files(failed, wanted));
         if pulled_early.is_none() && !is_stranded && self.stays_ahead(memory, files) {
             return (current, AgentOutcome::Ahead);
         }

@@ -193,7 +193,7 @@ impl AgentRun {
             AgentAction::Install { .. } | AgentAction::Force(_) | AgentAction::TryWithoutEdits => {
                 memory.reload_pending |= self.request.has_mail_server
             }
-            AgentAction::Done(outcome) => self.conclude(memory, current, outcome),
+            AgentAction::Done(outcome) => self.conclude(memory, files, outcome),
             _ => {}
         }
         action
@@ -294,7 +294,7 @@ impl AgentRun {
         memory.health = NodeHealth::Unknown;
         // The checked-out files may have conflict markers, so they are not a release to return to.
         let last_stable = memory.last_stable;
-        self.conclude(memory, files.current(), AgentOutcome::Blocked(self.assignment.release.id()));
+        self.conclude(memory, files, AgentOutcome::Blocked(self.assignment.release.id()));
         memory.last_stable = last_stable;
     }
 
@@ -460,12 +460,13 @@ impl AgentRun {
     }
 
     /// Ends a run: notes whether a recovery goes on, what to report, and which release to return to in the future.
-    fn conclude(&self, memory: &mut AgentMemory, current: ReleaseId, outcome: AgentOutcome) {
+    fn conclude(&self, memory: &mut AgentMemory, files: &impl NodeFiles, outcome: AgentOutcome) {
+        let current = files.current();
         self.advance_recovery(memory, current, outcome);
         // An offline run has not tried to follow the assignment, so it must not report it as handled.
         if !self.request.is_offline {
             self.record_handled(memory, current, outcome);
-            self.record_last_stable(memory, current);
+            self.record_last_stable(memory, files);
         }
     }
 
@@ -506,8 +507,9 @@ impl AgentRun {
         }
     }
 
-    /// Makes `current` the release that later reverts return to, if it is stable and installed, and has not failed.
-    fn record_last_stable(&self, memory: &mut AgentMemory, current: ReleaseId) {
+    /// Makes the current release the one that later reverts return to, if it is stable and installed, and has not failed.
+    fn record_last_stable(&self, memory: &mut AgentMemory, files: &impl NodeFiles) {
+        let current = files.current();
         let stable = self.assignment.stable;
 
         // A release that is stable elsewhere may yet fail here, once the mail server is up.
@@ -517,7 +519,9 @@ impl AgentRun {
             memory.last_stable = Some(current);
         }
         // The mail server runs a stable release, so there is no restart left to undo.
-        if memory.last_stable == Some(current) && is_loaded && !memory.reload_pending {
+        let is_stable = memory.last_stable == Some(current)
+            && !memory.is_watched(&self.assignment, files, current);
+        if is_stable && is_loaded && !memory.reload_pending {
             memory.may_have_restarted = false;
         }
     }

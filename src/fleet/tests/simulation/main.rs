@@ -338,6 +338,13 @@ fn rollback_of_global_passes_the_stop_of_a_revert() {
 }
 
 #[test]
+fn node_that_cannot_leave_a_stopped_release_does_not_take_it_for_stable() {
+    for seed in [76_651_956_652, 76_651_960_415, 76_651_960_713] {
+        explore(seed..seed + 1, Scenario::draw);
+    }
+}
+
+#[test]
 #[ignore = "takes minutes in an optimized build; run `.ci/extended simulation`"]
 fn rules_hold_in_many_scenarios() {
     let count = number_from("ECCONFIGD_SIMULATION_SCENARIOS");
