@@ -345,6 +345,11 @@ fn node_that_cannot_leave_a_stopped_release_does_not_take_it_for_stable() {
 }
 
 #[test]
+fn mail_server_that_an_earlier_candidate_has_killed_still_counts_as_failed() {
+    explore(76_651_963_748..76_651_963_749, Scenario::draw);
+}
+
+#[test]
 #[ignore = "takes minutes in an optimized build; run `.ci/extended simulation`"]
 fn rules_hold_in_many_scenarios() {
     let count = number_from("ECCONFIGD_SIMULATION_SCENARIOS");

@@ -27,6 +27,8 @@ pub struct Truth {
     has_hook_failed: bool,
     time: Millis,
     pub(super) is_unhealthy: bool,
+    /// A failed reload shows this without a health check.
+    is_dead: bool,
     pub(super) needs_restart: bool,
     pub(super) confirmed: Option<(ChangeSet, Millis)>,
     pub(super) failure: Option<WaveFailure>,
@@ -139,7 +141,7 @@ impl NodeFacts {
 
     /// Whether the leader knows the node as unhealthy, and a release after `stable` has failed on it.
     pub(super) fn is_harmed_since(&self, history: &CommitGraph, stable: ReleaseId) -> bool {
-        self.known.is_some_and(|truth| truth.is_unhealthy)
+        self.known.is_some_and(|truth| truth.is_unhealthy || truth.is_dead)
             && self.struggles.iter().any(|failed| history.is_newer(*failed, stable))
     }
 
@@ -515,6 +517,7 @@ impl Oracle {
             has_hook_failed,
             time: self.now,
             is_unhealthy: record.is_unhealthy,
+            is_dead: node.is_dead(),
             needs_restart: node.needs_restart(history),
             confirmed: record.confirmed,
             failure: record.failure.filter(|_| outcome.is_some()),
