@@ -115,11 +115,6 @@ impl Layout {
         self.cluster().join("introduction")
     }
 
-    /// Exists while `eccfg join` is about to replace the log: `/var/ecconfigd/cluster/joining`.
-    pub fn join_marker(&self) -> PathBuf {
-        self.cluster().join("joining")
-    }
-
     /// A copy of the member list that survives the loss of [`Layout::cluster`]: `/var/ecconfigd/cluster-members`.
     pub fn cluster_members(&self) -> PathBuf {
         self.state().join("cluster-members")

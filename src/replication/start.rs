@@ -122,7 +122,7 @@ impl LogConfig {
         let access = Arc::new(KeyRights::new(Box::new(move || presented.key()), state));
         let tls = self.tls.for_members(access.clone()).map_err(io::Error::other)?;
         let introductions = [self.layout.introduction(), self.layout.cluster_members()];
-        let log_directory = LogDirectory::open(&self.layout)?;
+        let log_directory = LogDirectory::new(self.layout.cluster())?;
         Ok(LocalMembership::new(access, tls.into(), introductions, log_directory, is_clustered))
     }
 

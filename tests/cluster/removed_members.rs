@@ -320,6 +320,25 @@ fn both_of_two_members_can_replace_their_keys() {
     }
 }
 
+/// If the old log got a vote, the join that follows would discard it, and two members would have no quorum.
+#[test]
+fn old_log_does_not_take_a_new_admission() {
+    let mut machines = Machines::cluster(2);
+    let member = machines.members().into_iter().find(|member| member["name"] == "m1").unwrap();
+    succeeds(machines.ecconfigd(0, &["members", "remove", "m1"]));
+    machines.stop(1);
+    succeeds(machines.ecconfigd(0, &["members", "admit", "m1", member["key"].as_str().unwrap()]));
+
+    machines.start(1);
+    // It announces itself every second.
+    std::thread::sleep(std::time::Duration::from_secs(4));
+
+    let list = machines.curl(0, "/members").send().json();
+    assert_eq!(list["admitted"][0]["announced"], false, "{list}");
+    machines.join(1);
+    machines.wait_for_members(0..2);
+}
+
 #[test]
 fn only_voter_is_told_how_to_replace_its_key() {
     let mut machines = Machines::standalone(2);

@@ -19,7 +19,7 @@ use crate::health::voters::request_status;
 use crate::member::Member;
 use crate::proposal::submit::submit;
 use crate::raft::MemberInfo;
-use crate::transport::{ANNOUNCE, LinkPurpose, PeerError};
+use crate::transport::{ANNOUNCE, HAS_ENTRIES, LinkPurpose, PeerError};
 use crate::{Error, Submission};
 
 const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(1);
@@ -193,11 +193,20 @@ async fn query_members(local: &Member, source: &MemberInfo) -> Vec<MemberInfo> {
 
 /// Records the log ID that the server with this key announces.
 ///
+/// A new admission waits for the empty log that `eccfg join` leaves. One that `has_entries` is about to be discarded, and
+/// may be from another cluster, so it must get neither a vote nor further entries.
+///
 /// # Errors
 /// If announcements arrive too quickly, or there is no quorum.
-pub async fn accept_announcement(local: &Member, key: String, id: u64) -> Result<(), Error> {
+pub async fn accept_announcement(
+    local: &Member,
+    key: String,
+    id: u64,
+    has_entries: bool,
+) -> Result<(), Error> {
     let state = local.machine.state.current();
     match state.admissions.by_key(&key) {
+        Some((_, known)) if known.id.is_none() && has_entries => Ok(()),
         // A server that could claim another's log ID would take its place in the membership.
         Some((_, known)) if known.id != Some(id) && !state.admissions.has_id(id) => {
             local.membership.announcements.try_acquire()?;
@@ -238,7 +247,9 @@ async fn announce_to(local: &Member, member: &MemberInfo) -> Option<Vec<MemberIn
         return None;
     }
     let link = local.machine.peers.link(member, LinkPurpose::Control);
-    let response = link.call(ANNOUNCE, local.id.to_string().into_bytes(), REQUEST_TIMEOUT).await;
+    let has_entries = local.machine.state.current().applied.is_some();
+    let path = if has_entries { &format!("{ANNOUNCE}?{HAS_ENTRIES}") } else { ANNOUNCE };
+    let response = link.call(path, local.id.to_string().into_bytes(), REQUEST_TIMEOUT).await;
     match response {
         // A member whose log is new or lost lists nobody, not even itself.
         Ok(response) => {

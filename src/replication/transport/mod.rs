@@ -22,7 +22,7 @@ pub(super) use rpc::NetworkFactory;
 pub(super) use server::{ErrorResponse, unavailable};
 pub use wire::MAX_RESPONSE_BYTES;
 pub(super) use wire::{
-    ANNOUNCE, CATCH_UP, COMPARE, FORWARD, LOG_POSITION, LogPosition, NODE_REPORTS, PROPOSE,
-    PeerStatus, Propose, Proposed, READ, REMOVE_NODE, ROLLOUTS, ReadIndex, STATUS,
+    ANNOUNCE, CATCH_UP, COMPARE, FORWARD, HAS_ENTRIES, LOG_POSITION, LogPosition, NODE_REPORTS,
+    PROPOSE, PeerStatus, Propose, Proposed, READ, REMOVE_NODE, ROLLOUTS, ReadIndex, STATUS,
     TRANSFER_LEADERSHIP,
 };

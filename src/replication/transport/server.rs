@@ -20,9 +20,9 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use super::authorize::AuthorizedRequest;
 use super::wire::{
     ANNOUNCE, APPEND, AUDIT_FILE, AppendResponse, CATCH_UP, COMPARE, DELETED_OBJECTS,
-    FETCH_SECRET_KEYS, FORWARD, HOST, LOG_POSITION, MemberBody, NODE_REPORTS, OBJECTS, PACKS, PORT,
-    PRE_VOTE, PROPOSE, Propose, READ, REMOVE_NODE, ROLLOUTS, ReadIndex, SNAPSHOT, STATUS,
-    STORE_SECRET_KEY, SUCCESSOR, SnapshotRequest, TRANSFER_LEADERSHIP, VOTE,
+    FETCH_SECRET_KEYS, FORWARD, HAS_ENTRIES, HOST, LOG_POSITION, MemberBody, NODE_REPORTS, OBJECTS,
+    PACKS, PORT, PRE_VOTE, PROPOSE, Propose, READ, REMOVE_NODE, ROLLOUTS, ReadIndex, SNAPSHOT,
+    STATUS, STORE_SECRET_KEY, SUCCESSOR, SnapshotRequest, TRANSFER_LEADERSHIP, VOTE,
 };
 use super::{body, transfer};
 use crate::leadership::{self, channel};
@@ -128,7 +128,10 @@ async fn respond_to_post(
         // Membership and leadership.
         STATUS => json(&local.own_status()),
         LOG_POSITION => json(&stale_log::own_position(local).await.map_err(unavailable)?),
-        ANNOUNCE => accept_announcement(local, key, authorized.json(request).await?).await,
+        ANNOUNCE => {
+            let has_entries = request.uri().query() == Some(HAS_ENTRIES);
+            accept_announcement(local, key, authorized.json(request).await?, has_entries).await
+        }
         TRANSFER_LEADERSHIP => transfer_leadership(local, authorized.json(request).await?).await,
 
         // Data that is stored outside the log.
@@ -223,8 +226,15 @@ async fn read_index(local: &Member) -> HandlerResult {
     json(&ReadIndex(index))
 }
 
-async fn accept_announcement(local: &Member, key: KeyId, log_id: u64) -> HandlerResult {
-    announce::accept_announcement(local, key.to_string(), log_id).await.map_err(unavailable)?;
+async fn accept_announcement(
+    local: &Member,
+    key: KeyId,
+    log_id: u64,
+    has_entries: bool,
+) -> HandlerResult {
+    announce::accept_announcement(local, key.to_string(), log_id, has_entries)
+        .await
+        .map_err(unavailable)?;
     json(&local.member_infos().collect::<Vec<_>>())
 }
 

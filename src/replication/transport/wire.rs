@@ -45,6 +45,8 @@ pub const FORWARD: &str = "/v13/forward";
 pub const TRANSFER_LEADERSHIP: &str = "/hand-over";
 /// An admitted server announces its log ID, in decimal. The response lists the members.
 pub const ANNOUNCE: &str = "/v13/announce";
+/// The query of an [`ANNOUNCE`] request whose log is not empty.
+pub const HAS_ENTRIES: &str = "has-entries";
 /// A request from a subcommand on the same host.
 pub const HOST: &str = "/host";
 /// Removes the reports of the named node.

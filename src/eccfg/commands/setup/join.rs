@@ -1,10 +1,10 @@
 //! `eccfg join`: adds this machine's ecconfigd to a cluster.
 
-use std::fs::{self, DirBuilder};
+use std::fs::{self, DirBuilder, File};
 use std::os::unix::fs::DirBuilderExt;
 
 use ecconfigd_api::output::{BootstrapResult, JoinResult};
-use ecconfigd_api::{AdmitRequest, ErrorCode, MemberList};
+use ecconfigd_api::{AdmitRequest, MemberList};
 use ecconfigd_base::files;
 use ecconfigd_base::message::Message;
 use ecconfigd_base::state_format::{self, IMPLICIT_FORMAT, NEWEST_FORMAT, OLDEST_FORMAT};
@@ -156,8 +156,14 @@ fn join(session: &Session, remote: &mut Remote, key: KeyId) -> Result<(), Error>
     check_cluster_format(format.unwrap_or(IMPLICIT_FORMAT))
         .map_err(|error| Error::refused(error, []))?;
     let body = AdmitRequest { name: own_name(session)?, key: key.to_string() };
-    let introduction = request_admission(session, remote, &body)?;
     let directory = session.layout.cluster();
+    // This keeps the running server from announcing its old log under the new admission.
+    let old_log = files::if_present(File::open(&directory)).map_err(Error::file(&directory))?;
+    if let Some(old_log) = &old_log {
+        old_log.lock().map_err(Error::file(&directory))?;
+    }
+    // The introduction is opaque to eccfg.
+    let introduction: Value = remote.send(Method::POST, "/members", &body)?;
     let file = session.layout.introduction();
     // The log of an earlier membership is obsolete.
     files::rename_aside(&directory, "before-joining").map_err(Error::file(&directory))?;
@@ -167,25 +173,6 @@ fn join(session: &Session, remote: &mut Remote, key: KeyId) -> Result<(), Error>
     }
     session.output.info(RESTART_HINT);
     Ok(())
-}
-
-/// Returns the introduction, which is opaque to eccfg. Keeps a running member from announcing its old log under the new
-/// admission.
-fn request_admission(
-    session: &Session,
-    remote: &mut Remote,
-    request: &AdmitRequest,
-) -> Result<Value, Error> {
-    let marker = session.layout.join_marker();
-    if session.layout.introduction().exists() {
-        files::replace_private(&marker, "").map_err(Error::file(&marker))?;
-    }
-    let response = remote.send(Method::POST, "/members", request);
-    // Where the rules forbid it, root admits the server, and the join is then repeated.
-    if response.as_ref().is_err_and(|error| error.code() != ErrorCode::Forbidden) {
-        files::if_present(fs::remove_file(&marker)).map_err(Error::file(&marker))?;
-    }
-    Ok(response?)
 }
 
 /// Fails unless this version supports the cluster's format. The machine's ecconfigd is from the same package, and would
