@@ -78,6 +78,8 @@ fn subversion_gets_no_revision_that_is_rolling_out_or_stopped() {
         assert!(stable.contains(&format!("Revision-number: {}", server.revision(name))));
         push(&server.git().clone_of(name), "a.conf", "a\n", &[]);
         assert_eq!(export(&server), stable);
+        let warning = format!("omitted revision {} of subcluster {name}", server.revision(name));
+        assert!(text(&server.ecconfigd(&["export-svn", name], "")).contains(&warning));
         if has_waves {
             report(&server, "mta1", Some(&assignment(&server, "mta1")["release"]));
             eventually("the rollout stops", || status(&server)["state"] == "stopped");

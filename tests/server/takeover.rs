@@ -84,7 +84,7 @@ fn undo_exports_only_stable_revisions() {
     server.stop();
     let archive = server.root.join("since.tar");
     let printed = text(&takeover(&server.root, &["--undo", "--export", archive.to_str().unwrap()]));
-    assert!(printed.contains("omitted revisions 3 to 3 of subcluster west"), "{printed}");
+    assert!(printed.contains("omitted revision 3 of subcluster west"), "{printed}");
     let dumps = String::from_utf8_lossy(&fs::read(archive).unwrap()).into_owned();
     assert!(dumps.contains("stable.txt") && !dumps.contains("frozen.txt"), "{dumps}");
 }

@@ -44,7 +44,7 @@ pub(super) fn run(
     if let Some(action) = secrets {
         ensure_same_action(layout, name, action)?;
     }
-    report_secrets(layout, name.as_str(), &export, secrets);
+    report(layout, name.as_str(), &export, secrets);
     let mut output = BufWriter::new(stdout());
     export.write(&mut output)?;
     Ok(output.flush().map_err(import::Error::Io)?)
@@ -144,13 +144,24 @@ pub(super) fn prepare(
     })
 }
 
-/// Warns about the secrets that an export omits, and records one that decrypts them in the audit log.
-pub(super) fn report_secrets(
+/// Warns about the revisions and secrets that an export omits, and records one that decrypts secrets in the audit log.
+pub(super) fn report(
     layout: &Layout,
     name: &str,
     export: &SvnExport,
     secrets: Option<SecretsAction>,
 ) {
+    let (first, last) = export.unstable_revisions().into_inner();
+    if first <= last {
+        let revisions = if first == last {
+            format!("revision {first}")
+        } else {
+            format!("revisions {first} to {last}")
+        };
+        print::warning(format_args!(
+            "omitted {revisions} of subcluster {name}, whose rollout is not complete"
+        ));
+    }
     for path in export.omitted_secrets() {
         print::warning(format_args!("omitted the secret {path} of subcluster {name}"));
     }

@@ -62,7 +62,7 @@ impl SvnExport {
         let tag = ImportTag::read(&repository)?;
         let first = tag.as_ref().map_or(0, |tag| tag.revision);
         let imported = tag.as_ref().map(|tag| tag.commit);
-        let mut commits = commits_since(&repository, imported)?;
+        let commits = commits_since(&repository, imported)?;
         let after = after.unwrap_or(first);
         let newest = first + commits.len() as u64;
         if !(first..=newest).contains(&after) {
@@ -74,12 +74,11 @@ impl SvnExport {
                 .into(),
             ));
         }
-        if let Some(stable) = stable {
+        let last = stable.map_or(newest, |stable| {
             let position = commits.iter().position(|commit| *commit == stable);
-            commits.truncate(position.map_or(0, |index| index + 1));
-        }
-        let last = first + commits.len() as u64;
-        let unstable = last + 1..=newest;
+            first + position.map_or(0, |index| index as u64 + 1)
+        });
+        let unstable = last.max(after) + 1..=newest;
         let tree_of = |commit| repository.find_commit(commit).map(|commit| commit.tree_id());
         let imported_tree = imported.map(tree_of).transpose()?;
 
@@ -92,16 +91,18 @@ impl SvnExport {
             let filtered = filter.apply(tree, previous)?;
             revisions.push(ExportedRevision { number, commit, tree: filtered.tree });
             let is_relevant = match secrets {
-                // How to remove a secret from Subversion depends on how it got there.
-                SecretHandling::Refuse => number >= after,
-                SecretHandling::Omit => number > after,
+                // How to remove a secret from Subversion depends on how it got there. Unstable revisions count, so that
+                // the administrator is asked to choose however far the rollout has come.
+                SecretHandling::Refuse => number >= after && after < newest,
+                SecretHandling::Omit => number > after && number <= last,
                 // The key of an older revision may have been destroyed, and nodes need only the last one.
-                SecretHandling::Decrypt(_) => number == last,
+                SecretHandling::Decrypt(_) => number > after && number == last,
             };
-            if is_relevant && after < last {
+            if is_relevant {
                 omitted.extend(filtered.omitted);
             }
         }
+        revisions.retain(|revision| revision.number <= last);
         match secrets {
             SecretHandling::Refuse if !omitted.is_empty() => Err(Error::HasSecrets(omitted)),
             SecretHandling::Decrypt(_) if !omitted.is_empty() => Err(Error::Undecryptable(omitted)),

@@ -167,16 +167,7 @@ fn write_archive(
     let mut archive = tar::Builder::new(file);
     let owner = act_as_service(layout)?;
     for dump in dumps {
-        export_svn::report_secrets(layout, &dump.subcluster, &dump.export, secrets);
-        let unstable = dump.export.unstable_revisions();
-        if !unstable.is_empty() {
-            print::warning(format_args!(
-                "omitted revisions {} to {} of subcluster {}, whose rollout is not complete",
-                unstable.start(),
-                unstable.end(),
-                dump.subcluster
-            ));
-        }
+        export_svn::report(layout, &dump.subcluster, &dump.export, secrets);
         if !dump.export.revisions().is_empty() {
             add_dump(layout, dump, &mut archive)?;
         }
