@@ -261,7 +261,7 @@ impl Oracle {
         }
         // Without waves, a commit restarts nothing, even if it removes what the node was restarted with.
         if let Some((before, since)) = &record.assigned
-            && before.kind == AssignmentKind::Newest
+            && (before.kind == AssignmentKind::Newest || record.followed.contains(&node.current))
             && !self.reverts[node.spec.subcluster]
                 .iter()
                 .any(|revert| since < revert && *revert <= view.index)
