@@ -184,6 +184,9 @@ fn changed_since_templates(
 }
 
 /// The length of the first-parent path from `tip` to `live`, or `None` if there is no such path.
+///
+/// [`MAX_COMMITS`] does not apply, because a push may bring a long history. This reads each commit once and keeps none,
+/// which is less than receiving the pack or numbering the revisions takes.
 fn appended_revisions(
     repository: &Repository,
     live: Oid,
