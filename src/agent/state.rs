@@ -3,7 +3,7 @@
 //! The file is replaced atomically and durably, so a crash leaves either the old or the new record. Commands that do
 //! not lock the working copy also write to it, so each change locks the directory and rereads the record first.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -22,7 +22,7 @@ use git2::Oid;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use super::probe::ProbeGuard;
+use super::probe::{PortOpening, ProbeGuard};
 use crate::Error;
 use crate::assignment::checked_out;
 use crate::mail_server::restart::PendingRestart;
@@ -88,9 +88,9 @@ pub struct AgentState {
     /// Present while the installed release is unproven, if its trial had a probe.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) probe_guard: Option<Box<ProbeGuard>>,
-    /// The ports that an earlier stable release had only on loopback addresses.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) private_ports: BTreeSet<u16>,
+    /// By port, for those that an earlier stable release had only on loopback addresses.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) port_openings: BTreeMap<u16, PortOpening>,
     /// The subcluster, node name and hash of the last patch of local changes that was uploaded.
     pub(crate) saved_edits: Option<String>,
     /// The commits that the running configuration was compared with, and the first options that differed.

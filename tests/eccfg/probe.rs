@@ -280,6 +280,24 @@ fn retry_on_a_new_node_and_undo_of_an_exposure_may_close_a_port() {
 }
 
 #[test]
+fn unrelated_undo_does_not_let_a_change_close_a_port_that_was_once_private() {
+    let site = Site::new("probe { }");
+    let _peer = HealthyPeer::of(&site.server);
+    let listeners = listeners_command(&site);
+    let variables = [("ECCFG_LISTENERS", listeners.as_str())];
+    site.clone.push_file("a.conf", "250 550 LOCAL");
+    site.eccfg(&["pull", "--retry"]).envs(variables).output().unwrap();
+    assert_eq!(site.loaded(), "250 550 LOCAL");
+    assert!(site.update("250 550", &variables).0);
+    assert!(site.update("250 550 SIZE", &variables).0);
+    site.clone.push_file("a.conf", "250 550");
+
+    let (is_kept, printed) = site.update("250 554 LOCAL", &variables);
+
+    assert!(!is_kept && printed.contains("only on loopback addresses"), "{printed}");
+}
+
+#[test]
 fn change_that_arrives_while_the_mail_server_is_down_is_probed_once_it_is_up() {
     for (replies, kept) in [("554 550", "250 550"), ("250 551", "250 551")] {
         let site = Site::new(PROBE);

@@ -11,8 +11,8 @@ use super::Execution;
 use crate::Error;
 use crate::assignment::CheckedOutFiles;
 use crate::probe::{
-    ProbeGuard, follow_installed_listeners, listeners, status, take_baseline, verify_again,
-    verify_all,
+    PortOpening, ProbeGuard, follow_installed_listeners, listeners, status, take_baseline,
+    verify_again, verify_all,
 };
 
 /// The baseline for a trial of `release`. `None` without a `probe` stanza. On the way back from a stopped release, it
@@ -39,11 +39,13 @@ pub(super) fn baseline(
 fn may_hide_port(run: &Execution<'_>, release: ReleaseId, port: u16) -> bool {
     let memory = &run.state.memory;
     // Only a person knows whether a new node has a distribution's default configuration, or is receiving mail.
-    if memory.installed.is_none() {
+    let Some(loaded) = memory.installed else {
         return run.update.mode.retries_rejected;
-    }
+    };
+    let Some(opening) = run.state.port_openings.get(&port) else { return false };
+    let files = CheckedOutFiles::new(run.working_copy, run.current);
     let is_undo = memory.is_undoing && release == run.response.assignment.stable.id();
-    is_undo && run.state.private_ports.contains(&port)
+    is_undo && opening.is_undone(&files, loaded, release).unwrap_or(false)
 }
 
 fn own_rules(run: &Execution<'_>) -> Option<ProbeRules> {
@@ -56,8 +58,14 @@ pub(super) fn note_private_ports(
     before: &AgentMemory,
     baseline: &ProbeBaseline,
 ) {
-    if before.installed.is_some() && before.installed == before.last_stable {
-        run.state.private_ports.extend(&baseline.private_ports);
+    if let Some(private) = before.installed
+        && before.last_stable == Some(private)
+    {
+        for port in &baseline.private_ports {
+            run.state
+                .port_openings
+                .insert(*port, PortOpening { before: private, after: run.current });
+        }
     }
 }
 
