@@ -13,6 +13,7 @@ use ecconfigd_api::{Assignment, NodeFailure, ProbeRules, ReleaseId};
 use ecconfigd_base::files::if_present;
 use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_fleet::agent::AgentMemory;
+use ecconfigd_fleet::probe::ProbeControl;
 use ecconfigd_fleet::traffic::TrafficDemand;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_worktree::{
@@ -88,6 +89,9 @@ pub struct AgentState {
     /// Present while the installed release is unproven, if its trial had a probe.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) probe_guard: Option<Box<ProbeGuard>>,
+    /// Present while it is unknown whether the stable release has caused its failure.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) probe_control: Option<Box<ProbeControl>>,
     /// By port, for those that an earlier stable release had only on loopback addresses.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) port_openings: BTreeMap<u16, PortOpening>,

@@ -312,6 +312,32 @@ fn change_that_arrives_while_the_mail_server_is_down_is_probed_once_it_is_up() {
 }
 
 #[test]
+fn stable_release_gets_a_trial_if_its_probe_failed_without_it_too() {
+    for (replies, is_backend_down, kept) in [
+        ("250 551", true, "250 551"),
+        ("554 550", true, "250 550"),
+        ("554 550", false, "250 550 NOT-RELOADED"),
+    ] {
+        let site = Site::new(PROBE);
+        let _peer = HealthyPeer::of(&site.server);
+        assert!(site.eccfg(&["pull"]).output().unwrap().status.success());
+        assert!(site.update(replies, &[("ECCFG_HEALTH", "false")]).0);
+        let mut first_pull = site.eccfg(&["pull"]);
+        if is_backend_down {
+            fs::write(site.node.etc("loaded"), "451 550").unwrap();
+            first_pull.env("ECCFG_RELOAD", "true");
+        }
+        first_pull.output().unwrap();
+        assert_eq!(site.node.read("a.conf"), "250 550");
+        fs::write(site.node.etc("loaded"), "250 550 NOT-RELOADED").unwrap();
+
+        let printed = text(&site.eccfg(&["pull"]).output().unwrap());
+
+        assert_eq!(site.loaded(), kept, "{printed}");
+    }
+}
+
+#[test]
 fn abort_returns_to_a_stable_release_that_passes_fewer_checks() {
     let site = Site::new(
         r#"probe { accept = ( "new@example.com" ) } rollout { waves = ( "50%" ) bake = 600 }"#,

@@ -98,6 +98,7 @@ impl Execution<'_> {
         if self.events.health_failure.is_some() {
             return ActionResult::Failed;
         }
+        probe::run_control(self);
         self.events.health_failure = probe::verify_untried(self).err();
         if self.events.health_failure.is_some() {
             ActionResult::Rejected

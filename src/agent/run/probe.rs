@@ -5,7 +5,7 @@
 
 use ecconfigd_api::{AssignmentKind, NodeFailure, ProbeRules, ReleaseId};
 use ecconfigd_fleet::agent::AgentMemory;
-use ecconfigd_fleet::probe::ProbeBaseline;
+use ecconfigd_fleet::probe::{ControlVerdict, ProbeBaseline, ProbeControl};
 
 use super::Execution;
 use crate::Error;
@@ -107,7 +107,7 @@ pub(super) fn verify_guard(run: &Execution<'_>) -> Result<(), Box<NodeFailure>> 
 }
 
 /// Probes a release that was installed while the mail server was down, now that it is up.
-pub(super) fn verify_untried(run: &Execution<'_>) -> Result<(), Box<NodeFailure>> {
+pub(super) fn verify_untried(run: &mut Execution<'_>) -> Result<(), Box<NodeFailure>> {
     let context = run.update.context;
     if run.state.memory.is_untried(run.current)
         && run.response.assignment.kind != AssignmentKind::Held
@@ -116,10 +116,34 @@ pub(super) fn verify_untried(run: &Execution<'_>) -> Result<(), Box<NodeFailure>
             status::passed_before(&run.working_copy.paths.state, run.current)
     {
         baseline.follow_rules(&rules);
+        let control = ProbeControl::new(run.current, baseline.clone());
         baseline.follow_listeners(
             &listeners(context, run.working_copy, run.current).unwrap_or_default(),
         );
-        verify_all(context, &baseline)?;
+        let result = verify_all(context, &baseline);
+        // The failure of a candidate stops its rollout, which only a person retries.
+        if result.is_err() && run.current == run.response.assignment.stable.id() {
+            run.state.probe_control = Some(Box::new(control));
+        }
+        return result;
     }
     Ok(())
+}
+
+/// Repeats the checks of a failed [`verify_untried`] after the revert, and clears the failure if they call for a trial.
+pub(super) fn run_control(run: &mut Execution<'_>) {
+    let rules = own_rules(run);
+    let memory = &mut run.state.memory;
+    let is_reverted = memory.installed == memory.last_stable && !memory.reload_pending;
+    let Some(mut control) = run.state.probe_control.take_if(|_| is_reverted) else { return };
+    let Some(rules) = rules else { return };
+    if memory.failures.iter().all(|failed| failed.release != control.release) {
+        return;
+    }
+    control.baseline.follow_rules(&rules);
+    match control.observe(verify_all(run.update.context, &control.baseline).is_ok()) {
+        ControlVerdict::ReleaseIsAtFault => {}
+        ControlVerdict::Undecided => run.state.probe_control = Some(control),
+        ControlVerdict::NeedsTrial => memory.clear_failures_of(control.release),
+    }
 }

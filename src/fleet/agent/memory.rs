@@ -334,7 +334,7 @@ impl AgentMemory {
     }
 
     /// Drops every record that `release` has failed or was interrupted.
-    pub(super) fn clear_failures_of(&mut self, release: ReleaseId) {
+    pub fn clear_failures_of(&mut self, release: ReleaseId) {
         self.interrupted.retain(|interrupted| *interrupted != release);
         self.failures.retain(|failed| failed.release != release);
         self.past_failures.retain(|failed| failed.release != release);
