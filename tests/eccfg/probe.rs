@@ -355,6 +355,11 @@ fn abort_returns_to_a_stable_release_that_passes_fewer_checks() {
     eventually("the wave reaches the node", || {
         pull().status.success() && site.loaded() == "250 250"
     });
+    // The release before the aborted one is then a candidate too.
+    site.clone.push_file("a.conf", "250 250 SIZE");
+    eventually("the next candidate reaches the node", || {
+        pull().status.success() && site.loaded() == "250 250 SIZE"
+    });
 
     assert!(site.node.run("rollout abort").status.success());
     let printed = text(&pull());

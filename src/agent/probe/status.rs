@@ -38,6 +38,8 @@ struct ProbeStatus {
     passed: Option<ProbeBaseline>,
     /// What had worked with the release before it.
     expected: Option<ProbeBaseline>,
+    /// The last stable release, and what had worked with it.
+    stable: Option<(ReleaseId, ProbeBaseline)>,
 }
 
 impl ProbeStatus {
@@ -48,6 +50,15 @@ impl ProbeStatus {
     /// What had worked with the release before `release`.
     fn passed_before(self, release: ReleaseId) -> Option<ProbeBaseline> {
         if self.release == release { self.expected } else { self.passed }
+    }
+
+    /// What has worked with `release`, if that is the probed or the last stable one.
+    fn passed_with(&self, release: ReleaseId) -> Option<ProbeBaseline> {
+        if self.release == release {
+            return self.passed.clone();
+        }
+        let (stable, passed) = self.stable.as_ref()?;
+        (*stable == release).then(|| passed.clone())
     }
 
     /// Whether these results still apply. They expire with the release or the rules, and after [`REPEAT_SECONDS`]
@@ -71,6 +82,11 @@ pub fn failures(state_directory: &Path) -> Option<String> {
 /// The checks that passed when they last ran before `release` was installed.
 pub fn passed_before(state_directory: &Path, release: ReleaseId) -> Option<ProbeBaseline> {
     ProbeStatus::load(state_directory)?.passed_before(release)
+}
+
+/// The checks that passed with the node's last `stable` release.
+pub fn passed_with(state_directory: &Path, stable: ReleaseId) -> Option<ProbeBaseline> {
+    ProbeStatus::load(state_directory)?.passed_with(stable)
 }
 
 /// Runs the checks if that is due, and reports a different result. Logs an error, and then returns false.
@@ -152,6 +168,8 @@ fn try_refresh(context: Context<'_>) -> Result<(), Error> {
         return Ok(());
     }
 
+    let stable = state.memory.last_stable;
+    let passed_with_stable = stable.and_then(|stable| previous.as_ref()?.passed_with(stable));
     let mut status = ProbeStatus {
         release,
         rules: state.probe_rules.clone(),
@@ -159,6 +177,7 @@ fn try_refresh(context: Context<'_>) -> Result<(), Error> {
         failures: overrides_stanza.then(|| TURNED_OFF.to_owned()),
         passed: None,
         expected: previous.and_then(|last| last.passed_before(release)),
+        stable: stable.zip(passed_with_stable),
     };
     if let Some(rules) = &rules {
         match listeners(context, &working_copy, release) {
@@ -197,6 +216,7 @@ mod tests {
             failures: None,
             passed: None,
             expected: None,
+            stable: None,
         }
     }
 

@@ -16,15 +16,17 @@ use crate::probe::{
 };
 
 /// The baseline for a trial of `release`. `None` without a `probe` stanza. On the way back from a stopped release, it
-/// has what passed before that one, which must not set the standard for the stable one.
+/// has what passed with the stable one, for which no candidate may set the standard.
 pub(super) fn baseline(
     run: &Execution<'_>,
     release: ReleaseId,
 ) -> Result<Option<ProbeBaseline>, Error> {
     let Some(rules) = own_rules(run) else { return Ok(None) };
     let files = CheckedOutFiles::new(run.working_copy, run.current);
-    if run.state.memory.is_way_back(&files, release) {
-        let mut earlier = status::passed_before(&run.working_copy.paths.state, run.current);
+    if run.state.memory.is_way_back(&files, release)
+        && let Some(stable) = run.state.memory.last_stable
+    {
+        let mut earlier = status::passed_with(&run.working_copy.paths.state, stable);
         if let Some(earlier) = &mut earlier {
             earlier.follow_rules(&rules);
         }
