@@ -277,6 +277,12 @@ fn retry_on_a_new_node_and_undo_of_an_exposure_may_close_a_port() {
     assert!(site.update("250 550 SIZE", &variables).0);
     site.clone.push_file("b.conf", "");
     assert_closes(&["revert-revision", "--yes", "4"]);
+
+    // The line that has opened the port changes again before the undo.
+    assert!(site.clone.git(&["pull"]).status.success());
+    assert!(site.update("250 550 SIZE", &variables).0);
+    assert!(site.update("250 550 DSN", &variables).0);
+    assert_closes(&["rollback", "--yes", "6"]);
 }
 
 #[test]
@@ -286,11 +292,14 @@ fn unrelated_undo_does_not_let_a_change_close_a_port_that_was_once_private() {
     let listeners = listeners_command(&site);
     let variables = [("ECCFG_LISTENERS", listeners.as_str())];
     site.clone.push_file("a.conf", "250 550 LOCAL");
+    site.clone.push_file("b.conf", "old");
     site.eccfg(&["pull", "--retry"]).envs(variables).output().unwrap();
     assert_eq!(site.loaded(), "250 550 LOCAL");
+    site.clone.push_file("b.conf", "arrives with the opening");
     assert!(site.update("250 550", &variables).0);
     assert!(site.update("250 550 SIZE", &variables).0);
     site.clone.push_file("a.conf", "250 550");
+    site.clone.push_file("b.conf", "old");
 
     let (is_kept, printed) = site.update("250 554 LOCAL", &variables);
 

@@ -7,6 +7,7 @@
 //! | `smtp` | the client |
 //! | `certificate` | reads the mail server's certificate |
 //! | `command` | runs the site's own probe command |
+//! | `port_opening` | whether a release undoes the exposure of a port |
 //! | `status` | finds the failing checks for the node's report, with or without a `probe` stanza |
 //!
 //! A *round* runs each check once. The *baseline* lists the checks that passed before a change, and only those can
@@ -15,6 +16,7 @@
 mod certificate;
 mod command;
 mod endpoints;
+mod port_opening;
 mod smtp;
 pub mod status;
 
@@ -34,8 +36,8 @@ use crate::AgentEvent;
 use self::command::ProbeCommand;
 use self::endpoints::committed_listeners;
 pub use self::endpoints::{NodeProbe, installed_listeners};
+pub use self::port_opening::PortOpening;
 pub use self::smtp::is_own_address;
-use crate::assignment::CheckedOutFiles;
 use crate::mail_server::traffic::MailCounters;
 use crate::redaction::redactor;
 use crate::{Context, Error};
@@ -48,32 +50,6 @@ const RETRY: Duration = Duration::from_millis(300);
 pub struct ProbeGuard {
     pub release: ReleaseId,
     pub baseline: ProbeBaseline,
-}
-
-/// The last update before which a port was open only on loopback addresses. If it is public now, this has opened it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PortOpening {
-    pub before: ReleaseId,
-    pub after: ReleaseId,
-}
-
-impl PortOpening {
-    /// Whether going from `loaded` to `release` restores a file that this update has changed. One is enough, because the
-    /// update may have included unrelated commits.
-    ///
-    /// # Errors
-    /// If the node no longer has one of the commits.
-    pub fn is_undone(
-        &self,
-        files: &CheckedOutFiles<'_>,
-        loaded: ReleaseId,
-        release: ReleaseId,
-    ) -> Result<bool, git2::Error> {
-        let changed_then = files.changed_paths(self.before, self.after)?;
-        let changed_now = files.changed_paths(loaded, release)?;
-        let still_different = files.changed_paths(self.before, release)?;
-        Ok(changed_then.intersection(&changed_now).any(|path| !still_different.contains(path)))
-    }
 }
 
 /// Probes the mail server before it changes from the release `before` to `after`.

@@ -45,9 +45,8 @@ fn may_hide_port(run: &Execution<'_>, release: ReleaseId, port: u16) -> bool {
         return run.update.mode.retries_rejected;
     };
     let Some(opening) = run.state.port_openings.get(&port) else { return false };
-    let files = CheckedOutFiles::new(run.working_copy, run.current);
     let is_undo = memory.is_undoing && release == run.response.assignment.stable.id();
-    is_undo && opening.is_undone(&files, loaded, release).unwrap_or(false)
+    is_undo && opening.is_undone(run.working_copy, loaded, release).unwrap_or(false)
 }
 
 fn own_rules(run: &Execution<'_>) -> Option<ProbeRules> {
