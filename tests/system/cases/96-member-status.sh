@@ -143,7 +143,7 @@ done
 check "cm1 is given the other members' addresses" at cm1 block 2
 # Until the new addresses are committed, the reachable members depend on which one is leader.
 check_within 60 "there is a leader" at cm1 ready_is 200 ok
-check_within 30 "the new addresses are listed" at cm1 block 3 "$secret"
+check_within 30 "the new addresses are listed" at cm1 block 3 "$secret" "$secret"
 check_within 60 "all members are healthy voters" at cm1 members_are 3 3
 check_within 30 "ecconfigd members shows the new address" at cm3 sh_in_host "$ecconfigd members | grep -q 'cm2 *192.0.2.12:2027'"
 check_status "after the move" cm1 cm2 cm3
