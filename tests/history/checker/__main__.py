@@ -129,7 +129,7 @@ def _run(args, history):
     cluster.heal()
     healed = time.monotonic()
     report("removed all faults")
-    problems += _recovered(cluster, history, healed, report)
+    problems += _recovered(cluster, history, probe, healed, report)
     for client in clients:
         client.stopping.set()
     for client in clients:
@@ -165,10 +165,12 @@ def _run(args, history):
     return problems
 
 
-def _recovered(cluster, history, healed, report):
+def _recovered(cluster, history, probe, healed, report):
     """Waits until a commit through each member has been accepted."""
     waiting = {member.number for member in cluster.members}
     while waiting and time.monotonic() < healed + RECOVERY_TIMEOUT:
+        # Over slow links, the other clients of a follower can lose every race against those of the leader.
+        probe.majority = sorted(waiting)
         time.sleep(0.2)
         accepted = [op for op in history.of(PUSH, OK) if op.start > healed]
         waiting -= {op.member for op in accepted}
