@@ -166,7 +166,7 @@ check_code 2 "a member that does not come back stops an upgrade" \
     play upgrade "${upgrade[@]}" --extra-vars ecconfigd_upgrade_timeout=10
 check_output '99.0' "that member was upgraded" at cm2 in_host dpkg-query --show ecconfigd
 check_equal "$before" "$(at cm3 unit MainPID)" "the next one keeps running"
-at cm2 sh_in_host ': >/opt/msys/ecelerity/etc/environment; systemctl reset-failed; systemctl start ecconfigd'
+at cm2 sh_in_host ': >/opt/msys/ecelerity/etc/environment; systemctl reset-failed; systemctl restart ecconfigd'
 for host in cm1 cm2; do
     check "$host: downgrade" at "$host" dpkg_install "$(package)"
 done
