@@ -286,6 +286,22 @@ fn retry_on_a_new_node_and_undo_of_an_exposure_may_close_a_port() {
 }
 
 #[test]
+fn undo_may_close_a_port_that_was_opened_together_with_another_commit() {
+    let site = Site::new("probe { }");
+    let _peer = HealthyPeer::of(&site.server);
+    let listeners = listeners_command(&site);
+    let variables = [("ECCFG_LISTENERS", listeners.as_str())];
+    site.clone.push_file("a.conf", "250 550 LOCAL");
+    site.eccfg(&["pull", "--retry"]).envs(variables).output().unwrap();
+    site.clone.push_file("b.conf", "arrives with the opening, and stays");
+    assert!(site.update("250 550 SIZE", &variables).0);
+
+    let output = site.eccfg(&["revert-revision", "--yes", "5"]).envs(variables).output().unwrap();
+
+    assert_eq!(site.loaded(), "250 550 LOCAL", "{}", text(&output));
+}
+
+#[test]
 fn unrelated_undo_does_not_let_a_change_close_a_port_that_was_once_private() {
     let site = Site::new("probe { }");
     let _peer = HealthyPeer::of(&site.server);
