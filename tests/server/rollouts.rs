@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
+use crate::fixture::secrets::{create_key, encrypt};
 use crate::fixture::{Clone, Report, Server, checked_json, eventually, fails, succeeds, text};
 use crate::long_poll::LongPoll;
 
@@ -88,6 +89,19 @@ fn subversion_gets_no_revision_that_is_rolling_out_or_stopped() {
         server.stop();
         assert_eq!(export(&server), stable);
     }
+}
+
+#[test]
+fn export_requires_a_choice_for_a_secret_that_is_still_rolling_out() {
+    let server = start();
+    let recipient = create_key(server.curl("/subclusters/default/secret-keys"), None);
+    server.git().clone_of("default").push_file("a.key.age", encrypt(&recipient, "plaintext\n"));
+
+    let refused = fails(server.ecconfigd(&["export-svn", "default"], ""));
+    let dump = succeeds(server.ecconfigd(&["export-svn", "default", "--secrets", "decrypt"], ""));
+
+    assert!(refused.contains("because it has secrets"), "{refused}");
+    assert!(!dump.contains("plaintext"), "{dump}");
 }
 
 #[test]
