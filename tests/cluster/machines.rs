@@ -9,6 +9,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use ecconfigd_tls as tls;
 use serde_json::Value;
 
+use crate::fixture::scale::timeout;
 use crate::fixture::{
     Curl, Git, Options, Raw, Reply, Server, eventually, eventually_ok, reserve_port, shortened,
     succeeds,
@@ -252,7 +253,7 @@ impl Machines {
 
     /// Starts a stopped server that does not raise the cluster's format.
     pub fn start_with_format_held(&mut self, number: usize) {
-        self.all[number].start(&[], &shortened("FORMAT_INTERVAL", Duration::from_secs(3600)));
+        self.all[number].start(&[], &[timeout("FORMAT_INTERVAL", Duration::from_secs(3600))]);
     }
 
     /// Starts a stopped server whose system clock is ahead by this many seconds. Requires libfaketime.

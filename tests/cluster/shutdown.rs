@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal;
 
-use crate::fixture::{Options, fails, shortened, succeeds};
+use crate::fixture::scale::timeout;
+use crate::fixture::{Options, fails, succeeds};
 use crate::machines::Machines;
 
 #[test]
@@ -40,7 +41,7 @@ fn rolling_restart_loses_no_commit() {
 fn shutdown_does_not_wait_long_for_unresponsive_members() {
     // The push must arrive while the leader still holds its lease, or it never enters the log.
     let mut machines = Machines::cluster_with(3, || Options {
-        environment: shortened("LEADER_LEASE", Duration::from_secs(4)),
+        environment: vec![timeout("LEADER_LEASE", Duration::from_secs(4))],
         ..Options::default()
     });
     let leader = machines.leader();
