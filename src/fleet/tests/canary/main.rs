@@ -3,7 +3,7 @@
 //! This prints the table of `docs/canary-analysis.md`:
 //!
 //! ```text
-//! ECCONFIGD_TEST_SEED=937751620 cargo test --release -p ecconfigd-fleet --test canary -- --ignored --nocapture
+//! cargo test --release -p ecconfigd-fleet --test canary -- --ignored --nocapture
 //! ```
 //!
 //! `ECCONFIGD_TEST_SEED` selects other rollouts, and `ECCONFIGD_SIMULATION_SCENARIOS` limits their number in each row.
@@ -47,7 +47,7 @@ const fn defers(before: f64, after: f64) -> Experiment {
 
 const PAGE: &str = include_str!("../../../../docs/canary-analysis.md");
 /// The seed of the rates on that page. The method was developed with seed 0, so its rates there could be too good.
-const PUBLISHED_SEED: u64 = 1;
+const PUBLISHED_SEED: u64 = 937_751_620;
 
 /// Each scenario, its number of rollouts, and the percentage that may be stopped. The widest ranges have no goal, and
 /// are only compared with [`PAGE`].
