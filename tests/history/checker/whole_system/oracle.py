@@ -107,7 +107,8 @@ class Oracle:
 
     def waiting_changes_wait(self):
         listed = self.transcript.acknowledged("changes")[-1].response["changes"]
-        states = {change["id"]: change["wait"]["state"] for change in listed}
+        # A change that has revisions is committed, and may be listed under the same ID until it has rolled out.
+        waiting = {change["id"] for change in listed if not change.get("revisions")}
         for change in self.changes:
             if not change.is_ok or not change.proposal:
                 continue
@@ -117,10 +118,10 @@ class Oracle:
             if not self._is_committed(change):
                 if any(approval.is_ok for approval in approvals):
                     yield f"{change} was approved, but is not committed"
-                elif change.proposal not in states and not cancellations:
+                elif change.proposal not in waiting and not cancellations:
                     yield f"{change} is neither committed nor listed"
                 continue
-            if any(cancellation.is_ok for cancellation in cancellations) or change.proposal in states:
+            if any(cancellation.is_ok for cancellation in cancellations) or change.proposal in waiting:
                 yield f"{change} is committed, although it was cancelled or is listed as waiting"
             released = _due(change) or min((approval.start for approval in approvals), default=math.inf)
             times = [arrivals.get(marker, now()) for arrivals in self.arrivals.values() for marker in change.markers]
