@@ -39,10 +39,15 @@ def discard_edits(site):
     for node in site.nodes:
         if not any(node.tree.glob("default/local-*")):
             continue
-        for entry in node.local_changes():
-            site.on_node(site.begin("edit"), node, "revert", node.tree / entry["path"])
-        for entry in node.local_changes():
-            (node.tree / entry["path"]).unlink(missing_ok=True)
+        for path in _uncommitted_files(node):
+            site.on_node(site.begin("edit"), node, "revert", path)
+        for path in _uncommitted_files(node):
+            path.unlink(missing_ok=True)
+
+
+def _uncommitted_files(node):
+    """Only those that the driver has written. Repairing any other file would hide damage from the oracle."""
+    return [node.tree / entry["path"] for entry in node.local_changes() if entry["path"].startswith("default/local-")]
 
 
 def _eventually(when, find_problems):
