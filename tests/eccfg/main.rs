@@ -10,6 +10,7 @@ mod attributes;
 mod bad_disk;
 mod commands;
 mod concurrent_edits;
+mod concurrent_status;
 mod confirmation;
 mod connecting;
 mod crash;

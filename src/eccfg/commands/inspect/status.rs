@@ -19,12 +19,28 @@ pub fn run(
     with_ignored: bool,
     files: &[PathBuf],
 ) -> Result<impl CommandReport, Error> {
-    let working_copy = session.working_copy()?;
-    let mut changes = selected_changes(&working_copy, files)?;
-    if with_ignored {
-        changes.extend(select(&working_copy, files, working_copy.ignored_files()?)?);
+    // The lock would make this wait for a node's health check, and shut out users who may only read. Without it, the
+    // files of a concurrent update look like local changes, so the scan is repeated after one.
+    loop {
+        let working_copy = session.working_copy()?;
+        let heads = working_copy.heads()?;
+        let changes = scan(&working_copy, with_ignored, files);
+        if working_copy.is_current() && working_copy.heads()? == heads {
+            return Ok(StatusReport { working_copy, changes: changes? });
+        }
     }
-    Ok(StatusReport { working_copy, changes })
+}
+
+fn scan(
+    working_copy: &WorkingCopy,
+    with_ignored: bool,
+    files: &[PathBuf],
+) -> Result<Vec<LocalChange>, Error> {
+    let mut changes = selected_changes(working_copy, files)?;
+    if with_ignored {
+        changes.extend(select(working_copy, files, working_copy.ignored_files()?)?);
+    }
+    Ok(changes)
 }
 
 struct StatusReport {
