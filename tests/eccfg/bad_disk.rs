@@ -1,8 +1,11 @@
 //! When the working copy's disk is full or read-only, the error has a hint, the files are unchanged, and a later pull
 //! succeeds.
 
+use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Stdio};
+
+use serde_json::Value;
 
 use crate::fixture::{Server, private_mounts};
 use crate::machine::{ECCFG, Machine};
@@ -33,6 +36,29 @@ find "$root" -name 'incoming-*' -o -name '.conf.*'
 const BIG: usize = 3 << 20;
 /// The new revision adds the file, or replaces it.
 const BEFORE: [&[&str]; 2] = [&[], &["small\n"]];
+
+#[test]
+fn accepted_commit_is_reported_even_if_the_working_copy_cannot_record_it() {
+    let server = Server::start();
+    let machine = Machine::of(&server);
+    machine.write("default/notes.txt", "own\n");
+    machine.write("global/notes.txt", "shared\n");
+    let metadata = machine.git("", &["rev-parse", "--absolute-git-dir"]);
+    let obstacle = format!("{}/index.new", metadata.trim());
+    fs::create_dir(&obstacle).unwrap();
+
+    let output = machine.run("commit --add-all --message Notes --format json");
+
+    let result: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert!(!output.status.success(), "{result}");
+    assert_eq!((server.revision("default"), server.revision("global")), (2, 2));
+    assert_eq!(result["changed"], true, "{result}");
+    assert_eq!([&result["revision"], &result["global_revision"]], [2, 2]);
+
+    fs::remove_dir(&obstacle).unwrap();
+    machine.ok("pull");
+    machine.assert_clean();
+}
 
 #[test]
 fn disk_too_full_for_the_pack_is_reported() {

@@ -103,13 +103,10 @@ impl<'a> Submitter<'a> {
         Ok(self.lock.insert(lock))
     }
 
-    /// Unlocks the working copy, and prints the new revisions and how they will reach the nodes.
+    /// Unlocks the working copy, and prints how the new revisions will reach the nodes.
     pub fn report(mut self, pushed: &[PushedCommit<'_>]) -> NewRevisions {
         if pushed.is_empty() {
             self.session.output.info("Nothing to commit");
-        }
-        for commit in pushed {
-            commit.print(self.session.output, &mut self.submission.result);
         }
         self.messages.print_next_steps(self.session.output);
         NewRevisions { revisions: revisions_of(pushed), is_held_back: self.messages.is_held_back }
@@ -117,7 +114,7 @@ impl<'a> Submitter<'a> {
 }
 
 impl PushedCommit<'_> {
-    pub fn print(&self, output: Output, result: &mut CommitResult) {
+    fn print(&self, output: Output, result: &mut CommitResult) {
         let Some(revision) = self.revision else {
             return print_commit(output, self.commit, result);
         };

@@ -49,7 +49,7 @@ impl<'a> PushedCommit<'a> {
 }
 
 impl Submitter<'_> {
-    /// Commits the draft and pushes it. If the branch has moved, applies its recipe again.
+    /// Commits the draft, pushes it and prints the new revisions. If the branch has moved, applies its recipe again.
     pub fn push<'a>(
         &mut self,
         mut draft: DraftChange<'a>,
@@ -112,17 +112,22 @@ impl Submitter<'_> {
         self.proposes || self.submission.scheduled_at.is_some()
     }
 
-    /// Records that the server has these commits. Only those on [`BOOT`] have a revision number and become the
-    /// upstream.
+    /// Prints and records that the server has these commits. Only those on [`BOOT`] have a revision number and become
+    /// the upstream.
     fn record_pushed<'a>(
-        &self,
+        &mut self,
         mut pushed: Vec<PushedCommit<'a>>,
         results: &[PushResult],
     ) -> Result<PushOutcome<'a>, Error> {
-        if self.branch == BOOT {
-            for (pushed, result) in pushed.iter_mut().zip(results) {
+        let is_boot = self.branch == BOOT;
+        // This precedes every local write, whose failure would otherwise hide a change that is rolling out.
+        for (pushed, result) in pushed.iter_mut().zip(results) {
+            pushed.revision = result.revision.filter(|_| is_boot);
+            pushed.print(self.session.output, &mut self.submission.result);
+        }
+        if is_boot {
+            for pushed in &pushed {
                 pushed.checkout.set_upstream(pushed.commit)?;
-                pushed.revision = result.revision;
             }
         }
         Ok(PushOutcome::Committed(pushed))

@@ -282,7 +282,7 @@ fn edits_of<'a>(all: &'a [LocalEdits<'a>], checkout: &Checkout) -> Option<&'a Lo
     all.iter().find(|local| local.checkout.subcluster == checkout.subcluster)
 }
 
-/// Marks the edits as committed in the working copy, and prints the new revisions.
+/// Marks the edits as committed in the working copy.
 fn record_commits(
     submitter: &mut Submitter<'_>,
     working_copy: &WorkingCopy,
@@ -302,9 +302,6 @@ fn record_commits(
             if pushed.is_none() {
                 session.output.info("Nothing to commit: the server already has these changes");
             }
-        }
-        if let Some(pushed) = pushed {
-            pushed.print(session.output, &mut submitter.submission.result);
         }
     }
     // During a rollout, a pull would not get the other changes yet.

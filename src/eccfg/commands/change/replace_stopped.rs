@@ -95,12 +95,8 @@ fn revert<'a>(
     if !matches!(outcome, Ok(PushOutcome::Committed(_))) {
         session.output.note("your edits were not committed, because the revert has to come first");
     }
-    let pushed = match outcome? {
-        PushOutcome::Committed(pushed) => pushed,
-        PushOutcome::Proposed(proposal) => return Ok(Some(proposal)),
-    };
-    for commit in &pushed {
-        commit.print(session.output, &mut submitter.submission.result);
+    if let PushOutcome::Proposed(proposal) = outcome? {
+        return Ok(Some(proposal));
     }
     submitter.remote.push_options = options;
     // The notice for the edits describes the rollout of both.
