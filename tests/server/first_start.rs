@@ -158,7 +158,10 @@ fn only_one_of_two_concurrent_starts_succeeds() {
 
 #[test]
 fn second_server_reports_the_lock_holder_and_changes_nothing() {
-    let server = first_start();
+    // A first start may still be writing its audit records when it is ready. A later one writes none.
+    let mut server = first_start();
+    assert!(server.stop().success());
+    let server = server.start_again(Options::default());
     let before = snapshot(&server.root);
     let mut second = start(&server.root);
     assert_eq!(second.0.wait().unwrap().code(), Some(75));
