@@ -253,13 +253,6 @@ class Oracle:
         numbers = [number for number, revision in self.histories[marker.repository].items() if marker in revision.markers]
         return numbers[-1] - numbers[0] >= len(numbers)
 
-    def _retries_after_own_stop(self, pause):
-        """A stop in the paused subcluster replaces the pause. If it covers `global`, any subcluster can retry it."""
-        stopped = [status for status in self.transcript.acknowledged("rollout status")
-                   if (status.response.get("stop") or {}).get("subcluster") == pause.subcluster]
-        since = _first_start(stopped, pause.start)
-        return [retry for retry in self._retries() if retry.end >= since]
-
     def barriers_hold(self):
         """No later change reaches a node that is held or revoked, or whose subcluster is frozen or paused."""
         lifts = {"hold": ["unhold"], "revoke node": ["register"], "freeze": ["unfreeze"],
@@ -268,7 +261,7 @@ class Oracle:
             target = barrier.target if barrier.kind in ("hold", "revoke node") else None
             endings = self._possible(lifts[barrier.kind], barrier.subcluster, target)
             if barrier.kind == "pause":
-                endings += self.transcript.possible(*UNDO) + self._retries_after_own_stop(barrier)
+                endings += self.transcript.possible(*UNDO)
             until = _first_start(endings, barrier.start)
             self.checked[f"changes during a {barrier.kind.replace('revoke node', 'revocation')}"] += sum(
                 change.is_ok and change.subcluster == barrier.subcluster and barrier.end <= change.start < until
