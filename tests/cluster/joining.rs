@@ -1,10 +1,12 @@
 //! Servers that join or leave a cluster.
 
 use std::fs;
+use std::time::Duration;
 
 use serde_json::json;
 
-use crate::fixture::{checked_json, eventually, fails, succeeds};
+use crate::fixture::scale::timeout;
+use crate::fixture::{Options, checked_json, eventually, fails, succeeds};
 use crate::machines::Machines;
 
 #[test]
@@ -111,7 +113,11 @@ fn member_that_lost_its_disk_catches_up_after_two_starts_without_peers() {
 /// The member was admitted under another leader, before the current leader had joined.
 #[test]
 fn member_that_lost_its_disk_catches_up_from_an_unknown_leader() {
-    let mut machines = Machines::cluster(3);
+    // With the default lease, a second of slow heartbeats causes an election, which the first leader may win.
+    let mut machines = Machines::cluster_with(3, || Options {
+        environment: vec![timeout("LEADER_LEASE", Duration::from_secs(8))],
+        ..Options::default()
+    });
     let body = r#"{"node":"m2"}"#;
     for method in ["PUT", "DELETE"] {
         let reply = machines.curl(0, "/subclusters/default/override").json(method, body);
