@@ -21,7 +21,9 @@ use ecconfigd_settings::SETTINGS_NAME;
 
 use super::change::{self, ChangeLog, CommittedChange, StopId};
 use super::planner::{Draft, PlannerInput, RolloutEvent};
-use super::state::{ReleaseHeads, Rollout, RolloutState, RolloutStates, Stop, Track};
+use super::state::{
+    PAUSED_BY_GATES, ReleaseHeads, Rollout, RolloutState, RolloutStates, Stop, Track,
+};
 
 /// Why a rollout stops.
 pub(super) enum StopCause {
@@ -31,8 +33,7 @@ pub(super) enum StopCause {
 }
 
 /// Stops a subcluster's rollout. If it has an unproven `global` revision, the other rollouts that have one stop too.
-/// Stores the stop with its holders, ends the subcluster's pause and emits an event. The nodes revert if their plan
-/// says so.
+/// Stores the stop with its holders and emits an event. The nodes revert if their plan says so.
 pub(super) fn stop(draft: &mut Draft<'_>, name: &str, cause: StopCause) {
     let input = draft.input;
     let late_revision = late_revision(draft, name);
@@ -70,8 +71,8 @@ pub(super) fn stop(draft: &mut Draft<'_>, name: &str, cause: StopCause) {
 
     let was_rollout_shared = rollout.is_shared;
     let planned_waves = rollout.plan.waves.len();
-    // The stop now holds the changes back. A pause that outlived it would also hold back the retry.
-    track.paused_by = None;
+    // The gates' pause belongs to this rollout. Any other must also hold back what a retry or an undo releases.
+    track.paused_by.take_if(|by| by == PAUSED_BY_GATES);
     let is_affected =
         |other: &str, rollout: &Rollout| other == name || was_rollout_shared && rollout.is_shared;
     let ended = end_rollouts(draft, &details, is_affected);

@@ -119,6 +119,22 @@ fn pause_carries_over_to_a_commit_with_now() {
 }
 
 #[test]
+fn pause_outlasts_a_stop_that_another_subcluster_retries() {
+    let mut fleet = Fleet::new();
+    fleet.change(GLOBAL, 0).control(WEST, Pause).control(WEST, Abort).control(EAST, Retry);
+    fleet.wait(LATER).expect(EAST, Complete, &[(1, 2); 2]).expect(WEST, Paused, &[(1, 1); 2]);
+    fleet.control(WEST, Resume).wait(LATER).expect(WEST, Complete, &[(1, 2); 2]);
+}
+
+#[test]
+fn pause_outlasts_a_stop_that_is_reverted_while_another_change_waits() {
+    let mut fleet = Fleet::new();
+    fleet.change(EAST, 0).control(EAST, Pause).control(EAST, Abort).change(EAST, 2);
+    fleet.then(Step::Commit(CommitSpec::new(EAST, Edit::Revert(2))));
+    fleet.wait(LATER).expect(EAST, Paused, &[(1, 1); 2]);
+}
+
+#[test]
 fn now_on_global_does_not_release_the_changes_of_a_subcluster() {
     let mut fleet = Fleet::new();
     fleet.change(EAST, 0).commit(GLOBAL, 0, Impact::Good, Pace::Now);

@@ -1,6 +1,6 @@
 //! What the verdict of the gates does to a rollout. The oracle checks these scenarios too.
 
-use ecconfigd_api::RolloutAction::{Pause, Resume, Retry};
+use ecconfigd_api::RolloutAction::{Abort, Pause, Resume, Retry};
 use ecconfigd_api::RolloutPhase::{Complete, Paused, Running, Stopped};
 use ecconfigd_api::{GateMetric, GateVerdict, RolloutStatus, WaitReason};
 
@@ -180,4 +180,11 @@ fn resume_accepts_one_inconclusive_wave() {
     assert_eq!(status(&mut fleet).reason.unwrap(), "paused by inconclusive gates");
     fleet.control(EAST, Resume).wait(LATER).expect(EAST, Paused, &[NEW; 3]);
     fleet.control(EAST, Resume).expect(EAST, Complete, &[NEW; 3]);
+}
+
+#[test]
+fn abort_ends_the_pause_of_inconclusive_gates() {
+    let mut fleet = inconclusive("pause");
+    fleet.wait(LATER).control(EAST, Abort).control(EAST, Retry);
+    fleet.expect(EAST, Running, &[NEW, OLD, OLD]);
 }

@@ -44,6 +44,8 @@ pub(super) struct SubclusterFacts {
     pub(super) rollout: Option<Watch>,
     /// While it is paused: the nodes that were assigned the candidate before.
     pub(super) paused: Option<BTreeSet<usize>>,
+    /// Whether the gates began the latest pause. A stop ends no other kind.
+    is_pause_from_gates: bool,
     /// The pinned release of each held node.
     pub(super) held: Vec<(usize, ReleaseId)>,
 }
@@ -102,6 +104,7 @@ impl Ledger {
             confirmed_without_waves: 0,
             rollout: None,
             paused: None,
+            is_pause_from_gates: false,
             held: Vec::new(),
         };
         Self {
@@ -397,7 +400,10 @@ impl Oracle {
             && self.is_unproven_global(history, origin.max(1), release.global)
             && history.tree(base.global) != history.tree(release.global);
         self.note_stop(step, stop, is_shared);
-        self.ledger.subclusters[origin].paused = None;
+        let subcluster = &mut self.ledger.subclusters[origin];
+        if subcluster.is_pause_from_gates {
+            subcluster.paused = None;
+        }
         for index in SUBCLUSTERS {
             let Some(watch) = &self.ledger.subclusters[index].rollout else { continue };
             let watched = (watch.candidate, watch.started / SECOND);
@@ -678,6 +684,9 @@ impl Oracle {
         let subcluster = &mut self.ledger.subclusters[index];
         if matches!(status.state, RolloutPhase::Complete | RolloutPhase::None) {
             subcluster.paused = None;
+        }
+        if subcluster.paused.is_none() || is_paused_by_gates {
+            subcluster.is_pause_from_gates = is_paused_by_gates;
         }
         if is_pausing || is_paused_by_gates || subcluster.paused.is_some() {
             let nodes =
