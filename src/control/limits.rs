@@ -67,6 +67,8 @@ pub const REPLACED_KEYS_INTERVAL: Duration = Duration::from_secs(1);
 pub const NODE_REPORT_TTL: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 /// The delay between the first unsaved report and writing the reports to disk.
 pub const NODES_SAVE_DELAY: Duration = Duration::from_secs(30);
+/// The least time between two writes of the reports while new nodes keep arriving.
+pub const MIN_NODES_SAVE_INTERVAL: Duration = Duration::from_secs(1);
 /// How often the last login times are written to disk.
 pub const LOGINS_SAVE_INTERVAL: Duration = Duration::from_secs(30);
 

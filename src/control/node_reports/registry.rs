@@ -1,5 +1,6 @@
 //! The latest report of each node, in memory and in a file that survives restarts. The file is written with a delay, so
-//! the last few seconds can be lost, but nodes soon report again.
+//! the last few seconds can be lost, but nodes soon report again. A new node is saved within a second, because nothing
+//! would wait for a node that is unknown.
 //!
 //! Each name has a few entries for its key, which only that key can replace, and a few for passwords.
 //!
@@ -25,7 +26,7 @@ use ecconfigd_http::network;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::task;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::budget::LimitWarning;
 use super::clock::{self, Clock};
@@ -33,13 +34,15 @@ use super::received::{ReceivedReport, Sender};
 use super::unsent::{ReportBatch, UnsentReports};
 use crate::limits::{
     MAX_DETAILED_FAILURES, MAX_MACHINES_PER_NAME, MAX_NODES, MAX_NODES_PER_ADDRESS,
-    MAX_RECEIVED_SERIES, NODE_REPORT_TTL, NODES_SAVE_DELAY,
+    MAX_RECEIVED_SERIES, MIN_NODES_SAVE_INTERVAL, NODE_REPORT_TTL, NODES_SAVE_DELAY,
 };
 
 /// The latest reports of all nodes that poll this server.
 pub struct NodeRegistry {
     reports: Mutex<Reports>,
     changed: Notify,
+    /// Notified when the number of reports grows.
+    added: Notify,
     /// Notified of a change that the planner should get at once.
     urgent: Notify,
     is_unsaved: AtomicBool,
@@ -82,6 +85,7 @@ impl NodeRegistry {
         Self {
             reports: Mutex::new(reports),
             changed: Notify::new(),
+            added: Notify::new(),
             urgent: Notify::new(),
             is_unsaved: AtomicBool::new(false),
             file: Mutex::new(file),
@@ -106,11 +110,16 @@ impl NodeRegistry {
         if is_namesake && before.is_some_and(|before| !before.is_namesake) {
             return;
         }
+        let count_before = reports.by_sender.len();
         if reports.insert_tracked(received) {
             self.urgent.notify_one();
         }
+        let is_added = reports.by_sender.len() > count_before;
         drop(reports);
         self.is_unsaved.store(true, Ordering::Relaxed);
+        if is_added {
+            self.added.notify_one();
+        }
         self.changed.notify_one();
     }
 
@@ -209,9 +218,10 @@ impl NodeRegistry {
     pub(crate) async fn save_changes(self: Arc<Self>) {
         loop {
             self.changed.notified().await;
-            sleep(NODES_SAVE_DELAY).await;
+            let _ = timeout(NODES_SAVE_DELAY, self.added.notified()).await;
             let registry = self.clone();
             let _ = task::spawn_blocking(move || registry.save()).await;
+            sleep(MIN_NODES_SAVE_INTERVAL).await;
         }
     }
 
@@ -705,5 +715,24 @@ mod tests {
         assert!(fail("registered", true));
         nodes.remove_from_memory("forged0");
         assert!(fail("late", false));
+    }
+
+    #[tokio::test]
+    async fn new_node_is_saved_without_the_usual_delay() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("nodes.json");
+        let nodes = Arc::new(NodeRegistry::load(file.clone()));
+        tokio::spawn(nodes.clone().save_changes());
+        for name in ["first", "second"] {
+            let mut report = received(name, ago(0), 1).report;
+            report.subcluster = "default".to_owned();
+            nodes.receive(report, Ipv4Addr::LOCALHOST.into(), None);
+            let saved = async {
+                while count(&NodeRegistry::load(file.clone()), name) == 0 {
+                    sleep(Duration::from_millis(10)).await;
+                }
+            };
+            timeout(NODES_SAVE_DELAY / 2, saved).await.expect(name);
+        }
     }
 }
