@@ -186,6 +186,7 @@ fn control(
             ensure_rollout(draft, name);
         }
     }
+    let was_global_paused_anywhere = is_global_paused_in_a_subcluster(draft);
     for name in &names {
         match action {
             RolloutAction::Pause => pause_or_resume(draft, name, Some(by)),
@@ -205,7 +206,20 @@ fn control(
             RolloutAction::Hold | RolloutAction::Unhold => {}
         }
     }
+
+    // A pause of `global` can be ended one subcluster at a time. It would then be shown without holding anything back.
+    if was_global_paused_anywhere
+        && !is_global_paused_in_a_subcluster(draft)
+        && draft.state(GLOBAL).is_paused()
+    {
+        pause_or_resume(draft, GLOBAL, None);
+    }
     Ok(())
+}
+
+fn is_global_paused_in_a_subcluster(draft: &Draft<'_>) -> bool {
+    let names = subclusters_changing_global(&draft.states);
+    names.iter().any(|name| name != GLOBAL && draft.states[name].is_paused())
 }
 
 /// The subclusters that an action on `subcluster` applies to. For `global`, these are all that have yet to complete its

@@ -135,6 +135,16 @@ fn pause_outlasts_a_stop_that_is_reverted_while_another_change_waits() {
 }
 
 #[test]
+fn pause_of_global_ends_with_that_of_the_last_subcluster() {
+    for action in [Resume, Promote] {
+        let mut fleet = Fleet::new();
+        fleet.change(GLOBAL, 0).control(GLOBAL, Pause).control(GLOBAL, Abort).control(EAST, Retry);
+        fleet.control(EAST, Resume).wait(LATER).expect(GLOBAL, Paused, &[]);
+        fleet.control(WEST, action).wait(LATER).expect(GLOBAL, Complete, &[]);
+    }
+}
+
+#[test]
 fn now_on_global_does_not_release_the_changes_of_a_subcluster() {
     let mut fleet = Fleet::new();
     fleet.change(EAST, 0).commit(GLOBAL, 0, Impact::Good, Pace::Now);
