@@ -40,7 +40,7 @@ pub enum RolloutCommand {
     /// Pause the rollout.
     ///
     /// No more nodes get the release, and the bake time does not advance. A failure still stops the rollout. The
-    /// pause also applies to later commits.
+    /// pause also applies to later commits and to a retry.
     #[command(after_help = examples(&["eccfg rollout pause"]))]
     Pause(RolloutTarget),
     /// Resume a paused rollout.
