@@ -398,6 +398,14 @@ fn aborted_change_can_be_retried() {
     assert!(site.nodes[1].ok("rollout abort").contains("aborted by admin"));
     site.pull_all();
     assert_eq!(site.files(), ["first"; 3], "the committing node reverts too");
+
+    let retried = text(&site.nodes[1].run("rollout retry"));
+    assert!(retried.contains("is paused") && retried.contains("eccfg rollout resume"), "{retried}");
+    site.pull_all();
+    assert_eq!(site.files(), ["first"; 3], "the pause outlasts the stop");
+    site.nodes[1].ok("rollout resume");
+    site.nodes[1].ok("rollout abort");
+
     assert!(site.follow_runbook("**Retry**").contains("r3 | admin | Change a.conf"));
     assert_eq!(site.files(), ["second"; 3]);
 }

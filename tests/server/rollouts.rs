@@ -145,6 +145,7 @@ fn push_tells_its_author_how_the_change_reaches_the_nodes() {
     let changed = command("promote", &first);
     assert_eq!(changed.status, 409);
     expect(String::from_utf8(changed.body).unwrap(), &[r#""code":"rollout-changed""#]);
+    assert_eq!(command("resume", &status(&server)["release"]).json()["state"], "running");
     let aborted = command("abort", &status(&server)["release"]).json();
     assert_eq!(aborted["state"], "stopped");
     let printed = push(&clone, "b.conf", "b\n", &["-o", "now"]);
