@@ -20,7 +20,7 @@
 use std::collections::{BTreeSet, HashSet};
 use std::time::Duration;
 
-use ecconfigd_api::{NodeSample, RolloutWait, Timestamp, WaitReason, WaveVerdict};
+use ecconfigd_api::{NodeHealth, NodeSample, RolloutWait, Timestamp, WaitReason, WaveVerdict};
 
 use super::gates::{self, GateAction, GateWatch};
 use super::nodes::NodeObservation;
@@ -469,7 +469,14 @@ impl UnheardNodes {
             return None;
         }
         // An old report does not show that a node is offline, because its later ones may have been lost in a crash.
-        let unheard = Self::of(input, name, &rollout.plan);
+        let mut unheard = Self::of(input, name, &rollout.plan);
+        if !input.has_heard_all_members {
+            // These may have reported their recovery to the silent member.
+            let possibly_recovered = heard_nodes(input, name).filter(|node| {
+                node.agent.health == NodeHealth::Unhealthy && node.seen < input.leading_since
+            });
+            unheard.count += possibly_recovered.count();
+        }
         (unheard.awaited() > 0).then_some(unheard)
     }
 
@@ -486,12 +493,19 @@ impl UnheardNodes {
 /// How many registered nodes of the subcluster `name` are not held, and have no recent report.
 fn keys_without_report(input: &PlannerInput<'_>, name: &str) -> usize {
     let Some(keys) = input.keys.get(name) else { return 0 };
+    keys.saturating_sub(heard_nodes(input, name).count())
+}
+
+/// The registered nodes of the subcluster `name` that are not held, and have a recent report.
+fn heard_nodes<'a>(
+    input: &'a PlannerInput<'_>,
+    name: &'a str,
+) -> impl Iterator<Item = &'a NodeObservation> {
     let state = input.states.get(name);
-    let heard = input.nodes.of(name).filter(|(_, node)| {
+    input.nodes.of(name).map(|(_, node)| node).filter(move |node| {
         let is_held = state.is_some_and(|state| state.is_held(&node.node));
         node.has_key && !is_held && input.now.after(node.seen) <= OFFLINE_AFTER
-    });
-    keys.saturating_sub(heard.count())
+    })
 }
 
 /// Whether the subcluster has or may have mail servers, but none of `mail_servers` has confirmed the candidate or is in

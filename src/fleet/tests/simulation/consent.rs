@@ -374,3 +374,18 @@ fn node_that_misses_the_stop_of_its_own_commit_does_not_fall_back_on_it() {
         fleet.wait(LATER).expect(EAST, RolloutPhase::None, &[(2, 1), (5, 1), (5, 1)]);
     }
 }
+
+#[test]
+fn first_wave_waits_for_a_node_that_may_have_reported_its_recovery_to_a_silent_member() {
+    let mut fleet = two_sites(&["50%"], true);
+    for node in [1, 2] {
+        fleet.then(Step::Node(node, NodeStep::MoveToSite(0)));
+    }
+    fleet.then(Step::Node(1, NodeStep::Sicken(70))).wait(65);
+    fleet.then(Step::Node(1, NodeStep::MoveToSite(1))).wait(65);
+
+    fleet.then(lose_leader_and_second_site(100)).change(EAST, 0);
+
+    fleet.expect(EAST, Running, &[(1, 1); 3]);
+    fleet.wait(LATER).expect(EAST, Complete, &[(2, 1); 3]);
+}
