@@ -88,16 +88,16 @@ impl Database {
     pub(super) fn new(path: &Path, open: redb::Database, found: &WalContent) -> io::Result<Self> {
         let mut member_metadata = Vec::new();
         for name in MEMBER_METADATA {
-            if let Some(value) = tables::row(&open, METADATA, name).map_err(io::Error::other)? {
+            if let Some(value) = tables::row(&open, METADATA, name).map_err(tables::to_io_error)? {
                 member_metadata.push((name.to_owned(), value));
             }
         }
 
         // The WAL is ahead if the database has lost writes. Reusing their numbers would make old records look newest.
-        let in_database = replay::last_write_number(&open).map_err(io::Error::other)?;
+        let in_database = replay::last_write_number(&open).map_err(tables::to_io_error)?;
         let in_wal = found.records.last().map_or(0, |record| record.number);
         let number = in_database.max(in_wal);
-        let last = last_entry::of_database(&open).map_err(io::Error::other)?;
+        let last = last_entry::of_database(&open).map_err(tables::to_io_error)?;
 
         let reserve = Arc::new(SpaceReserve::beside(path));
         // An existing log can continue with the space that it already has.

@@ -7,7 +7,7 @@ use std::{fs, io};
 use ecconfigd_base::files::rename_aside;
 use redb::Error;
 
-use super::database::{Database, is_disk_full};
+use super::database::Database;
 use super::replay::{last_write_number, record_loss, replay};
 use super::space_reserve::SpaceReserve;
 use super::tables;
@@ -43,9 +43,7 @@ pub(crate) fn open(path: &Path) -> io::Result<Database> {
 /// # Errors
 /// `InvalidData` if it is damaged and no other member has it.
 pub(crate) fn open_or(path: &Path, if_damaged: IfDamaged) -> io::Result<Database> {
-    let needs_space = |error: &io::Error| {
-        error.get_ref().and_then(|cause| cause.downcast_ref()).is_some_and(is_disk_full)
-    };
+    let needs_space = |error: &io::Error| error.kind() == io::ErrorKind::StorageFull;
     match try_open(path, if_damaged) {
         // Recovering from a crash writes to the database.
         Err(error) if needs_space(&error) && SpaceReserve::beside(path).release() => {
@@ -112,7 +110,7 @@ fn inspect(path: &Path, wal: &WalContent) -> io::Result<LogFile> {
     match tables::open(path) {
         Ok(database) => Ok(LogFile::Intact(database)),
         Err(error) if is_damage(&error) => Ok(LogFile::Damaged(format!("is damaged ({error})"))),
-        Err(error) => Err(io::Error::other(error)),
+        Err(error) => Err(tables::to_io_error(error)),
     }
 }
 
@@ -141,12 +139,12 @@ fn warn_if_wal_is_damaged(path: &Path, wal: &WalContent) {
 /// Replays the WAL into the database. If writes are missing from both, records the ID of the last lost entry, and
 /// restores the member's identity and vote.
 fn replay_wal(path: &Path, database: &redb::Database, wal: &WalContent) -> io::Result<()> {
-    let is_new = last_write_number(database).map_err(io::Error::other)? == 0;
+    let is_new = last_write_number(database).map_err(tables::to_io_error)? == 0;
     if is_new && !wal.is_own {
         // This is a new log next to a copy of another log's WAL.
         return Ok(());
     }
-    let replayed = replay(database, &wal.records).map_err(io::Error::other)?;
+    let replayed = replay(database, &wal.records).map_err(tables::to_io_error)?;
     if replayed > 0 {
         tracing::info!(
             "replayed {replayed} writes from the write-ahead log into {}",
@@ -156,7 +154,7 @@ fn replay_wal(path: &Path, database: &redb::Database, wal: &WalContent) -> io::R
 
     // The replay stops at a gap, if the database has lost more writes than the WAL still has.
     let Some(newest) = wal.newest_own_record() else { return Ok(()) };
-    if last_write_number(database).map_err(io::Error::other)? < newest.number {
+    if last_write_number(database).map_err(tables::to_io_error)? < newest.number {
         tracing::error!(
             "replication log {} is missing entries that this server acknowledged; it will not vote \
              until it has received them from the other members",
@@ -207,10 +205,7 @@ fn discard_wal(log: &Path) -> io::Result<()> {
 }
 
 fn create(path: &Path) -> io::Result<redb::Database> {
-    tables::open(path).map_err(|error| match error {
-        Error::Io(error) => error,
-        error => io::Error::other(error),
-    })
+    tables::open(path).map_err(tables::to_io_error)
 }
 
 #[cfg(test)]
@@ -473,5 +468,16 @@ mod tests {
         drop(database);
         fs::write(&path, before).unwrap();
         assert_eq!(indexes(&open(&path).unwrap()), [1, 2, 3, 4, 5]);
+    }
+
+    #[test]
+    fn system_error_keeps_its_kind() {
+        let dir = tempfile::tempdir().unwrap();
+        let log = dir.path().join("log");
+        fs::create_dir_all(log.join("not-empty")).unwrap();
+
+        let kind = open(&log).err().map(|error| error.kind());
+
+        assert_eq!(kind, Some(io::ErrorKind::IsADirectory));
     }
 }

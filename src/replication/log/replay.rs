@@ -85,7 +85,7 @@ pub(super) fn record_loss(
     newest: &Record,
     last: Option<LogId>,
 ) -> io::Result<()> {
-    let stored_vote = tables::row(database, METADATA, VOTE).map_err(io::Error::other)?;
+    let stored_vote = tables::row(database, METADATA, VOTE).map_err(tables::to_io_error)?;
     let mut rows = Vec::new();
     for (key, value) in newest.unpack().member_metadata {
         // A member whose vote went backward could vote twice in one term.
@@ -95,7 +95,7 @@ pub(super) fn record_loss(
         rows.push(Row { table: METADATA.to_owned(), key, value: Some(value) });
     }
     rows.push(metadata_row(LOST, &last)?);
-    tables::write(database, LogChange::None, &rows).map_err(io::Error::other)
+    tables::write(database, LogChange::None, &rows).map_err(tables::to_io_error)
 }
 
 fn is_later(vote: &[u8], stored: Option<&[u8]>) -> bool {

@@ -1,5 +1,6 @@
 //! The database tables: entries by index, and named tables of rows by key.
 
+use std::io;
 use std::ops::RangeBounds;
 use std::path::Path;
 use std::thread::sleep;
@@ -168,4 +169,12 @@ pub(super) fn put_raw(database: &Database, index: u64, entry: &[u8]) {
     let write = database.begin_write().unwrap();
     write.open_table(LOG).unwrap().insert(index, entry).unwrap();
     write.commit().unwrap();
+}
+
+/// Converts an error of the database. A system error keeps its kind, which selects the advice for the administrator.
+pub(super) fn to_io_error(error: Error) -> io::Error {
+    match error {
+        Error::Io(error) if error.raw_os_error().is_some() => error,
+        error => io::Error::other(error),
+    }
 }
