@@ -207,8 +207,12 @@ fn control(
         }
     }
 
-    // A pause of `global` can be ended one subcluster at a time. It would then be shown without holding anything back.
+    // A pause of `global` can be ended one subcluster at a time. Unless nodes belong to `global` itself, it would then
+    // be shown without holding anything back.
+    let global_has_nodes =
+        input.keys.contains_key(GLOBAL) || input.nodes.of(GLOBAL).next().is_some();
     if was_global_paused_anywhere
+        && !global_has_nodes
         && !is_global_paused_in_a_subcluster(draft)
         && draft.state(GLOBAL).is_paused()
     {

@@ -717,6 +717,27 @@ mod tests {
     }
 
     #[test]
+    fn resuming_a_subcluster_does_not_resume_the_nodes_of_global() {
+        let mut states = RolloutStates::new();
+        let nodes = NodeTable::default();
+        step(&mut states, 1, &["east"], None);
+        step(&mut states, 2, &["east"], None);
+
+        for (name, action) in [(GLOBAL, RolloutAction::Pause), ("east", RolloutAction::Resume)] {
+            let command = PlannerCommand::Control {
+                subcluster: name.into(),
+                action,
+                release: states[name].last_planned().unwrap().id(),
+                stop_time: None,
+                by: "admin".into(),
+            };
+            step_with_nodes(&mut states, 2, &["east"], Some(command), &nodes, &["east", GLOBAL]);
+            assert!(states[GLOBAL].is_paused(), "after {action:?}");
+        }
+        assert!(!states["east"].is_paused());
+    }
+
+    #[test]
     fn error_with_the_candidate_stops_the_rollout_although_the_mail_server_is_healthy() {
         for (is_promoted, error) in
             [(false, None), (false, Some("hook")), (true, None), (true, Some("hook"))]
