@@ -115,6 +115,7 @@ impl Failure {
     pub(super) fn log_unusable(dir: &Path, error: &io::Error) -> Self {
         match error.kind() {
             ErrorKind::StorageFull
+            | ErrorKind::QuotaExceeded
             | ErrorKind::ReadOnlyFilesystem
             | ErrorKind::PermissionDenied => Self::cannot_write(dir, error),
             _ => Self::system(
