@@ -304,10 +304,19 @@ class Oracle:
         newest = frozenset().union(*(history[len(history)].markers for history in self.histories.values()))
         for node in self.site.nodes:
             loads = self._recent_loads(node)
+            faults = self._possible(["node fault"], target=node.name)
+            full_disks = [fault for fault in faults if fault.command == "fill-disk"]
+            kept_since = dict(self.arrivals[node])
+            failed = set()
             for previous, load in zip(loads, loads[1:]):
+                # Guarantee 17: a change that has failed for a full disk counts only from its next arrival.
+                kept_since |= dict.fromkeys(failed & load.markers, load.time)
+                failed -= load.markers
+                if any(fault.start <= load.time <= fault.end for fault in full_disks):
+                    failed |= previous.markers - load.markers
                 for marker in (previous.markers - load.markers - self.site.edits[node.name]) & newest:
                     # The node knows that the change is stable if it has had it, and then fetched a later one.
-                    known = max(stable_since.get((node.subcluster, marker), math.inf), self.arrivals[node].get(marker, 0))
+                    known = max(stable_since.get((node.subcluster, marker), math.inf), kept_since.get(marker, 0))
                     has_later = any(other in self.change_of and self.change_of[other].start > known
                                     for other in previous.markers - self.site.edits[node.name])
                     if has_later and not markers.bad(previous.markers) and not self._has_returned(marker):
