@@ -518,8 +518,10 @@ impl AgentRun {
         if current == stable.id() && is_loaded && !self.has_failed(memory, current) {
             memory.last_stable = Some(current);
         }
-        // The mail server runs a stable release, so there is no restart left to undo.
+        // The mail server runs a stable release, so there is no restart left to undo. But if the assigned stable release
+        // has failed here, `last_stable` may be an undone candidate that was kept as the last resort.
         let is_stable = memory.last_stable == Some(current)
+            && !self.has_failed(memory, stable.id())
             && !memory.is_watched(&self.assignment, files, current);
         if is_stable && is_loaded && !memory.reload_pending {
             memory.may_have_restarted = false;

@@ -213,6 +213,13 @@ fn node_that_pulls_its_own_commit_early_leaves_the_stopped_release() {
     repeat(357_991_417_139_817);
 }
 
+/// A broken local edit makes the undo fail, so the node leaves the undone release only with the next one.
+#[test]
+fn node_that_kept_an_undone_release_restarts_when_it_leaves() {
+    let seed = 26_407_360_144;
+    explore(seed..seed + 1, Scenario::draw);
+}
+
 #[test]
 fn gates_do_not_wait_for_the_traffic_of_a_removed_node() {
     repeat(357_991_417_164_644);
