@@ -419,7 +419,7 @@ fn add_wave_wait(
     let mail_servers = timers.eligible_mail_servers(input, rollout, nodes);
     let awaited = nodes.iter().filter(|node| node.is_awaited());
     let (missing, deadline) = timers.missing(rollout);
-    if let Some(unheard) = UnheardNodes::delaying_start(input, name, rollout) {
+    if let Some(unheard) = UnheardNodes::delaying_first_wave(input, name, rollout) {
         wait = unheard.to_wait();
     } else if missing > 0 {
         wait.reason = WaitReason::MissingNodes;

@@ -459,23 +459,24 @@ impl UnheardNodes {
 
     /// The unheard nodes, if the first wave has to wait for them. They may be its canaries. And a wave is a range of
     /// buckets, so one that is sized from the few known nodes could include far more nodes than its percentage.
-    pub(super) fn delaying_start(
+    pub(super) fn delaying_first_wave(
         input: &PlannerInput<'_>,
         name: &str,
         rollout: &Rollout,
     ) -> Option<Self> {
-        let is_before_first_wave = rollout.waves.is_empty() && !rollout.plan.waves.is_empty();
-        if !is_before_first_wave {
+        if rollout.plan.waves.is_empty() || rollout.waves.len() > 1 {
             return None;
         }
         // An old report does not show that a node is offline, because its later ones may have been lost in a crash.
         let mut unheard = Self::of(input, name, &rollout.plan);
-        if !input.has_heard_all_members {
-            // These may have reported their recovery to the silent member.
+        if !rollout.waves.is_empty() && !unheard.is_overdue {
+            // Nor does it show that a canary is still unhealthy, in which case another node would take its place.
             let possibly_recovered = heard_nodes(input, name).filter(|node| {
-                node.agent.health == NodeHealth::Unhealthy && node.seen < input.leading_since
+                node.agent.health == NodeHealth::Unhealthy
+                    && node.seen < input.leading_since
+                    && rollout.wave_of(&node.node, bucket_of(&node.node)).is_some()
             });
-            unheard.count += possibly_recovered.count();
+            unheard.count = possibly_recovered.count();
         }
         (unheard.awaited() > 0).then_some(unheard)
     }
@@ -678,7 +679,7 @@ fn take_step(
     let is_halted = state.is_paused()
         || failed > rollout.plan.max_failed as usize
         || missing > 0
-        || UnheardNodes::delaying_start(input, name, rollout).is_some();
+        || UnheardNodes::delaying_first_wave(input, name, rollout).is_some();
     let is_baked = update_bake_timer(rollout, timers, is_halted, input.now);
     if is_halted {
         return Next::Wait;

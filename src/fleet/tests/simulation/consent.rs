@@ -376,16 +376,23 @@ fn node_that_misses_the_stop_of_its_own_commit_does_not_fall_back_on_it() {
 }
 
 #[test]
-fn first_wave_waits_for_a_node_that_may_have_reported_its_recovery_to_a_silent_member() {
-    let mut fleet = two_sites(&["50%"], true);
-    for node in [1, 2] {
-        fleet.then(Step::Node(node, NodeStep::MoveToSite(0)));
+fn no_node_stands_in_for_a_canary_whose_recovery_a_new_leader_has_missed() {
+    let other = NodeSpec { subcluster: EAST, ..NodeSpec::ORDINARY };
+    let canary = NodeSpec { is_canary: true, ..other };
+    let policy = Policy { waves: [&[], &["canary"], &[], &[]], ..Policy::NO_ROLLOUTS };
+    let scenario = Scenario { policy, nodes: vec![canary, other], steps: Vec::new() };
+    let causes = [
+        (NodeStep::MoveToSite(1), lose_leader_and_second_site(100), (1, 1)),
+        (NodeStep::LoseReports(100), Step::Election(1), (2, 1)),
+    ];
+    for (hide_recovery, failover, on_canary) in causes {
+        let mut fleet = Fleet(World::new(&scenario, false));
+        fleet.wait(5).then(Step::Node(0, NodeStep::Sicken(70))).wait(65);
+        fleet.then(Step::Node(0, hide_recovery)).wait(65);
+
+        fleet.then(failover).wait(5).change(EAST, 0).wait(5);
+
+        fleet.expect(EAST, Running, &[on_canary, (1, 1)]);
+        fleet.wait(LATER).expect(EAST, Complete, &[(2, 1); 2]);
     }
-    fleet.then(Step::Node(1, NodeStep::Sicken(70))).wait(65);
-    fleet.then(Step::Node(1, NodeStep::MoveToSite(1))).wait(65);
-
-    fleet.then(lose_leader_and_second_site(100)).change(EAST, 0);
-
-    fleet.expect(EAST, Running, &[(1, 1); 3]);
-    fleet.wait(LATER).expect(EAST, Complete, &[(2, 1); 3]);
 }
