@@ -116,8 +116,10 @@ class Cluster:
         self.network.set({})
         for member in self.members:
             member.resume()
+            had_hog = member.disk.has_hog
             member.disk.free()
-            if member.has_exited():
+            # Recovery from a crash has to write, and a hog takes even the reserve. systemd retries until there is space.
+            if member.has_exited() and not (had_hog and member.lacked_space_to_start()):
                 self.problems.append(f"{member.name} exited unexpectedly: {member.log_tail()}")
             if not member.runs():
                 member.start()

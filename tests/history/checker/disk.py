@@ -13,6 +13,8 @@ class Disk:
     def __init__(self, path):
         self.path = path
         self.is_full = False
+        # Whether another program takes all space that becomes free.
+        self.has_hog = False
         path.mkdir(parents=True)
         subprocess.run(["mount", "-t", "tmpfs", "-o", f"mode=755,size={SIZE}", "tmpfs", path], check=True)
 
@@ -27,6 +29,7 @@ class Disk:
 
     def free(self):
         self.is_full = False
+        self.has_hog = False
         self._resize(SIZE)
 
     def _resize(self, size):

@@ -17,6 +17,8 @@ from disk import Disk
 PORT = 2027
 # systemd's stop timeout in seconds, which allows for a leadership transfer.
 STOP_TIMEOUT = 45
+# The exit status of a server that cannot write its files when it starts.
+EX_CANTCREAT = 73
 # Log entries about a replication log that was lost or restored from a backup.
 _LOG_COMPLETE = "this server can vote again"
 _LOG_INCOMPLETE = "is a copy and may be out of date|will not vote until it has received"
@@ -87,6 +89,10 @@ class Member:
     def has_exited(self):
         """Whether the server exited without being stopped."""
         return self.child is not None and self.child.poll() is not None
+
+    def lacked_space_to_start(self):
+        """Whether the server has refused to start on a full disk, with the documented status and advice."""
+        return self.child.poll() == EX_CANTCREAT and self.log_tail().rstrip().endswith("free some disk space")
 
     def log_tail(self):
         return self.log.read_text(errors="replace")[-2000:]

@@ -21,7 +21,7 @@ class Nemesis:
     def __init__(self, cluster, report):
         self.cluster = cluster
         self.report = report
-        self.links, self.firewall, self.kept_full = {}, set(), []
+        self.links, self.firewall = {}, set()
 
     def run(self, steps, probe, seconds):
         end = time.monotonic() + seconds
@@ -41,7 +41,7 @@ class Nemesis:
 
     def inject(self, step):
         """Starts the faults of a step. They last until the cluster is healed."""
-        self.links, self.firewall, self.kept_full = {}, set(), []
+        self.links, self.firewall = {}, set()
         for fault in step.faults:
             self._inject(fault)
         self.cluster.network.set(self.links, self.firewall)
@@ -60,8 +60,9 @@ class Nemesis:
         end = time.monotonic() + seconds
         while time.monotonic() < end:
             time.sleep(POLL_INTERVAL)
-            for member in self.kept_full:
-                member.disk.fill()
+            for member in self.cluster.members:
+                if member.disk.has_hog:
+                    member.disk.fill()
 
     def _inject(self, fault):
         members = [self.cluster.leader() if m == plan.LEADER else m for m in fault.members]
@@ -167,7 +168,8 @@ class Nemesis:
     def _disk_hog(self, members, _):
         """Also takes any space that the server frees, such as its reserve, as a runaway log file would."""
         self._full_disk(members, _)
-        self.kept_full += [self.cluster.members[number] for number in members]
+        for number in members:
+            self.cluster.members[number].disk.has_hog = True
 
     def _lost_disk(self, members, delay):
         """Restarts a member with an empty disk. With a delay, kills it again while it recovers."""
