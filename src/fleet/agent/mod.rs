@@ -141,6 +141,7 @@ impl AgentRun {
         if memory.installed == Some(assignment.stable.id()) && memory.health == NodeHealth::Healthy
         {
             memory.last_stable = memory.installed;
+            memory.last_resort = None;
         }
         if request.retries {
             memory.failures.clear();
@@ -286,6 +287,7 @@ impl AgentRun {
             && memory.last_stable.is_some_and(is_ruled_out)
         {
             memory.last_stable = memory.withdrawn.take();
+            memory.last_resort = current;
         }
     }
 
@@ -294,8 +296,10 @@ impl AgentRun {
         memory.health = NodeHealth::Unknown;
         // The checked-out files may have conflict markers, so they are not a release to return to.
         let last_stable = memory.last_stable;
+        let last_resort = memory.last_resort;
         self.conclude(memory, files, AgentOutcome::Blocked(self.assignment.release.id()));
         memory.last_stable = last_stable;
+        memory.last_resort = last_resort;
     }
 
     /// Records the result of `Reload`. After a failure, the reload stays pending for the next run.
@@ -517,11 +521,11 @@ impl AgentRun {
         let is_loaded = memory.installed == Some(current) && !is_suspect;
         if current == stable.id() && is_loaded && !self.has_failed(memory, current) {
             memory.last_stable = Some(current);
+            memory.last_resort = None;
         }
-        // The mail server runs a stable release, so there is no restart left to undo. But if the assigned stable release
-        // has failed here, `last_stable` may be an undone candidate that was kept as the last resort.
+        // The mail server runs a stable release, so there is no restart left to undo.
         let is_stable = memory.last_stable == Some(current)
-            && !self.has_failed(memory, stable.id())
+            && memory.last_resort != Some(current)
             && !memory.is_watched(&self.assignment, files, current);
         if is_stable && is_loaded && !memory.reload_pending {
             memory.may_have_restarted = false;
@@ -784,6 +788,29 @@ mod tests {
 
         assert_eq!(last, AgentAction::Done(AgentOutcome::Failed(stable.id())));
         assert_eq!(update(&mut memory, candidate, assignment, &[HEALTHY]), last);
+    }
+
+    #[test]
+    fn recovery_by_restart_does_not_allow_the_next_release_to_restart() {
+        let mut memory = AgentMemory::bootstrapped(release(1).id(), None);
+        memory.installed = memory.last_stable;
+        let trial = |revision| AgentAction::Install {
+            release: release(revision).id(),
+            is_trial: true,
+            may_restart: false,
+        };
+        let steps = [
+            HEALTHY,
+            (trial(2), ActionResult::Failed),
+            (AgentAction::Reload { may_restart: false }, ActionResult::Failed),
+            (AgentAction::Restart, ActionResult::Succeeded),
+            HEALTHY,
+        ];
+        update(&mut memory, release(1), assignment_of(release(2)), &steps);
+
+        let next = update(&mut memory, release(1), assignment_of(release(3)), &[HEALTHY]);
+
+        assert_eq!(next, trial(3));
     }
 
     #[test]
