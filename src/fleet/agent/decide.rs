@@ -202,11 +202,7 @@ impl AgentRun {
             if !self.must_leave(memory, current) {
                 return (current, AgentOutcome::Offline);
             }
-            // The installed release is the one that the mail server ran last. `last_stable` can be much older, because
-            // a release may become stable only after the node has moved on to the next.
-            // But a stop or an undo may be about that very release.
-            let is_told_to_revert = memory.withdrawn.is_some() || memory.is_undoing;
-            let installed = memory.installed.filter(|_| !is_told_to_revert);
+            let installed = memory.installed_unless_reverting();
             let newer_stable = self.newer_stable(memory, files);
             let mut earlier = [installed, newer_stable, memory.last_stable].into_iter().flatten();
             let way_back = earlier
@@ -231,7 +227,8 @@ impl AgentRun {
         let lacks_baseline =
             wanted == current || (self.request.has_mail_server && self.is_healthy != Some(true));
         if memory.was_interrupted(files, wanted) && lacks_baseline {
-            return (fallback().unwrap_or(current), AgentOutcome::Deferred(wanted));
+            let baseline = self.baseline(memory, current, wanted);
+            return (baseline.unwrap_or(current), AgentOutcome::Deferred(wanted));
         }
         // A trial starts from a usable release, so that its baseline means something and its failure has a way back.
         let is_unhealthy_on_unchecked =
@@ -284,6 +281,30 @@ impl AgentRun {
             return Some(current);
         }
         memory.last_stable.filter(|release| self.is_usable(memory, *release))
+    }
+
+    /// The release from which to repeat the interrupted trial of `wanted`. Unless that is the stable release, the node
+    /// tries the one that it ran last, and `last_stable` if the mail server does not recover on that.
+    fn baseline(
+        &self,
+        memory: &AgentMemory,
+        current: ReleaseId,
+        wanted: ReleaseId,
+    ) -> Option<ReleaseId> {
+        let fallback = self.fallback(memory, current, wanted)?;
+        if self.is_held() || fallback == self.assignment.stable.id() {
+            return Some(fallback);
+        }
+        let is_beyond_recovery = self.is_healthy == Some(false)
+            && self.next_recovery_measure(memory, current, current).is_none();
+        let preferred = if is_beyond_recovery {
+            memory.last_stable
+        } else {
+            memory.installed_unless_reverting()
+        };
+        // A local commit stays checked out, as long as the mail server does not have to load it.
+        let may_leave = memory.installed == Some(current) || self.must_leave(memory, current);
+        preferred.filter(|release| may_leave && self.is_usable(memory, *release)).or(Some(fallback))
     }
 
     /// Whether `release` is not the stable one. Never true on a held node, which must not fall back from its pin.

@@ -197,6 +197,13 @@ impl AgentMemory {
             && self.last_stable.is_some_and(|stable| files.has_same_files(stable, release))
     }
 
+    /// The release that the mail server ran last, unless a stop or an undo may be about it. `last_stable` can be much
+    /// older, because a release may become stable only after the node has moved on to the next.
+    pub(super) fn installed_unless_reverting(&self) -> Option<ReleaseId> {
+        let is_told_to_revert = self.withdrawn.is_some() || self.is_undoing;
+        self.installed.filter(|_| !is_told_to_revert)
+    }
+
     /// Whether the mail server may load `release` without the node's check. A revert to the very files that have passed
     /// must not depend on it, because the bad release may have taken away the network, disk space or mail server that it
     /// needs. `has_new_edits` is called only during a revert.

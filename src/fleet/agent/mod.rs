@@ -686,6 +686,41 @@ mod tests {
         );
     }
 
+    /// Revision 2 has passed its trial, and the node was killed in the trial of revision 3.
+    fn killed_in_second_trial() -> AgentMemory {
+        let mut memory = AgentMemory::bootstrapped(release(1).id(), None);
+        memory.installed = Some(release(2).id());
+        memory.health = NodeHealth::Healthy;
+        memory.trial = Some(release(3).id());
+        memory
+    }
+
+    #[test]
+    fn crash_in_the_trial_of_the_stable_release_returns_to_the_previous_one() {
+        let mut memory = killed_in_second_trial();
+        assert_eq!(
+            update(&mut memory, release(3), assignment_of(release(3)), &[]),
+            AgentAction::Install { release: release(2).id(), is_trial: false, may_restart: false }
+        );
+    }
+
+    #[test]
+    fn crash_in_the_trial_of_a_fix_does_not_leave_the_node_on_the_faulty_candidate() {
+        let reload = |result| (AgentAction::Reload { may_restart: false }, result);
+        let unhealthy = (AgentAction::CheckHealth, ActionResult::Failed);
+        let no_edits = (AgentAction::TryWithoutEdits, ActionResult::Blocked);
+        let restart = (AgentAction::Restart, ActionResult::Failed);
+        let running =
+            [reload(ActionResult::Succeeded), unhealthy, no_edits, unhealthy, restart, unhealthy];
+        let dead = [reload(ActionResult::Failed), restart, no_edits];
+        let revert =
+            AgentAction::Install { release: release(1).id(), is_trial: false, may_restart: false };
+        for steps in [&running[..], &dead] {
+            let mut memory = killed_in_second_trial();
+            assert_eq!(update(&mut memory, release(2), assignment_of(release(3)), steps), revert);
+        }
+    }
+
     #[test]
     fn failure_during_the_bake_keeps_the_stable_changes_without_a_server() {
         // Revision 2 has become stable only after the node had left it.
