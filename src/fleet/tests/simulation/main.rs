@@ -220,6 +220,13 @@ fn node_that_kept_an_undone_release_restarts_when_it_leaves() {
     explore(seed..seed + 1, Scenario::draw);
 }
 
+/// The canary has missed a deadline of the superseded rollout, but still reports.
+#[test]
+fn live_canary_does_not_time_out_at_the_start_of_the_next_rollout() {
+    let seed = 17_773_448_666;
+    explore(seed..seed + 1, Scenario::draw);
+}
+
 #[test]
 fn gates_do_not_wait_for_the_traffic_of_a_removed_node() {
     repeat(357_991_417_164_644);
