@@ -471,14 +471,20 @@ impl UnheardNodes {
         }
         // An old report does not show that a node is offline, because its later ones may have been lost in a crash.
         let mut unheard = Self::of(input, name, &rollout.plan);
-        if !rollout.waves.is_empty() && !unheard.is_overdue {
-            // Nor does it show that a canary is still unhealthy, in which case another node would take its place.
-            let possibly_recovered = heard_nodes(input, name).filter(|node| {
-                node.agent.health == NodeHealth::Unhealthy
-                    && node.seen < input.leading_since
-                    && rollout.wave_of(&node.node, bucket_of(&node.node)).is_some()
-            });
-            unheard.count = possibly_recovered.count();
+        if unheard.is_overdue {
+            return None;
+        }
+        // Nor does it show that a node is still unhealthy.
+        let possibly_recovered = heard_nodes(input, name).filter(|node| {
+            node.agent.health == NodeHealth::Unhealthy && node.seen < input.leading_since
+        });
+        if !rollout.waves.is_empty() {
+            // Another node would take the place of such a canary.
+            let canaries = possibly_recovered
+                .filter(|node| rollout.wave_of(&node.node, bucket_of(&node.node)).is_some());
+            unheard.count = canaries.count();
+        } else if !input.has_heard_all_members {
+            unheard.count += possibly_recovered.count();
         }
         (unheard.awaited() > 0).then_some(unheard)
     }

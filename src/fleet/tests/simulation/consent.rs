@@ -396,3 +396,18 @@ fn no_node_stands_in_for_a_canary_whose_recovery_a_new_leader_has_missed() {
         fleet.wait(LATER).expect(EAST, Complete, &[(2, 1); 2]);
     }
 }
+
+#[test]
+fn first_wave_waits_for_a_node_that_may_have_reported_its_recovery_to_a_silent_member() {
+    let mut fleet = two_sites(&["50%"], true);
+    for node in [1, 2] {
+        fleet.then(Step::Node(node, NodeStep::MoveToSite(0)));
+    }
+    fleet.then(Step::Node(1, NodeStep::Sicken(70))).wait(65);
+    fleet.then(Step::Node(1, NodeStep::MoveToSite(1))).wait(65);
+
+    fleet.then(lose_leader_and_second_site(100)).change(EAST, 0);
+
+    fleet.expect(EAST, Running, &[(1, 1); 3]);
+    fleet.wait(LATER).expect(EAST, Complete, &[(2, 1); 3]);
+}
