@@ -288,6 +288,9 @@ impl AgentRun {
         {
             memory.last_stable = memory.withdrawn.take();
             memory.last_resort = current;
+        } else if memory.last_stable == current && memory.restores_options(files, failed) {
+            // The undone release had become stable, so it is the way back already.
+            memory.last_resort = current;
         }
     }
 
@@ -823,6 +826,25 @@ mod tests {
 
         assert_eq!(last, AgentAction::Done(AgentOutcome::Failed(stable.id())));
         assert_eq!(update(&mut memory, candidate, assignment, &[HEALTHY]), last);
+    }
+
+    #[test]
+    fn retry_of_a_failed_undo_may_restart_again() {
+        let mut memory = AgentMemory::bootstrapped(release(2).id(), None);
+        memory.installed = memory.last_stable;
+        memory.earlier_options = vec![release(1).id()];
+        memory.may_have_restarted = true;
+        let undo = Assignment { reverted_at: 1, ..assignment_of(release(11)) };
+        let trial =
+            AgentAction::Install { release: release(11).id(), is_trial: true, may_restart: true };
+        let restart = AgentAction::Reload { may_restart: true };
+        let steps =
+            [HEALTHY, (trial, ActionResult::Failed), (restart, ActionResult::Succeeded), HEALTHY];
+        update(&mut memory, release(2), undo.clone(), &steps);
+
+        memory.clear_failures_of(release(11).id());
+
+        assert_eq!(update(&mut memory, release(2), undo, &[HEALTHY]), trial);
     }
 
     #[test]
