@@ -295,10 +295,8 @@ impl AgentRun {
         if self.is_held() || fallback == self.assignment.stable.id() {
             return Some(fallback);
         }
-        let is_beyond_recovery = self.is_healthy == Some(false)
-            && self.next_recovery_measure(memory, current, current).is_none();
-        let preferred = if is_beyond_recovery {
-            memory.last_stable
+        let preferred = if memory.has_given_up && self.is_healthy == Some(false) {
+            memory.last_stable.filter(|release| memory.last_resort != Some(*release))
         } else {
             memory.installed_unless_reverting()
         };

@@ -709,19 +709,22 @@ mod tests {
 
     #[test]
     fn crash_in_the_trial_of_a_fix_does_not_leave_the_node_on_the_faulty_candidate() {
-        let reload = |result| (AgentAction::Reload { may_restart: false }, result);
-        let unhealthy = (AgentAction::CheckHealth, ActionResult::Failed);
-        let no_edits = (AgentAction::TryWithoutEdits, ActionResult::Blocked);
-        let restart = (AgentAction::Restart, ActionResult::Failed);
-        let running =
-            [reload(ActionResult::Succeeded), unhealthy, no_edits, unhealthy, restart, unhealthy];
-        let dead = [reload(ActionResult::Failed), restart, no_edits];
-        let revert =
-            AgentAction::Install { release: release(1).id(), is_trial: false, may_restart: false };
-        for steps in [&running[..], &dead] {
-            let mut memory = killed_in_second_trial();
-            assert_eq!(update(&mut memory, release(2), assignment_of(release(3)), steps), revert);
+        let mut memory = killed_in_second_trial();
+        let mut run =
+            |steps: &[_]| update(&mut memory, release(2), assignment_of(release(3)), steps);
+        let recovery = [
+            (AgentAction::Reload { may_restart: false }, ActionResult::Failed),
+            (AgentAction::Restart, ActionResult::Blocked),
+            (AgentAction::TryWithoutEdits, ActionResult::Blocked),
+        ];
+        // After a reboot, the mail server may simply not have started yet.
+        for _ in 0..MAX_RECOVERY_RUNS {
+            assert_eq!(run(&recovery), AgentAction::Done(AgentOutcome::Deferred(release(3).id())));
         }
+        assert_eq!(
+            run(&recovery[..1]),
+            AgentAction::Install { release: release(1).id(), is_trial: false, may_restart: false }
+        );
     }
 
     #[test]
