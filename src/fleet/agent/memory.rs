@@ -65,7 +65,7 @@ pub struct AgentMemory {
     pub interrupted: Vec<ReleaseId>,
     /// The releases that failed on this node, newest last, until a newer one succeeds.
     pub failures: Vec<FailedRelease>,
-    /// Earlier failures. They are no longer reported, but a stop may assign such a release again.
+    /// Earlier failures. One is reported only if its release is assigned again, as after a stop or a restore.
     pub past_failures: Vec<FailedRelease>,
     /// The changes that the mail server has failed with, newest last. A later release that still has one is skipped.
     pub failed_changes: Vec<FailedChange>,
@@ -281,11 +281,21 @@ impl AgentMemory {
             loaded,
             health,
             was_unhealthy: self.was_unhealthy && self.installed == Some(current),
-            failed: failed.or(self.failures.last()).copied(),
+            failed: failed.or(self.refused_past_failure()).or(self.failures.last()).copied(),
             has_mail_server,
             is_manager: false,
             updates,
         }
+    }
+
+    /// The earlier failure for which the node has refused its last assignment. Without it in the report, the node would
+    /// drop out of the rollout, and a release that every node refuses would become stable.
+    fn refused_past_failure(&self) -> Option<&FailedRelease> {
+        let handled = self.handled.filter(|handled| handled.obstacle.is_none())?;
+        let refused = self.past_failures.iter().find(|failed| failed.release == handled.release)?;
+        // A report names one failure, and a later one may be that of a candidate that is still rolling out.
+        let is_latest = self.failures.iter().all(|failed| failed.generation <= refused.generation);
+        (is_latest && refused.attempt >= self.attempt).then_some(refused)
     }
 
     /// Notes what the node has to leave, now that a stop or an undo has reached it.

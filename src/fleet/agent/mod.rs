@@ -538,7 +538,7 @@ impl AgentRun {
 
 #[cfg(test)]
 mod tests {
-    use ecconfigd_api::{NumberedCommit, Release};
+    use ecconfigd_api::{NumberedCommit, Release, UpdateMethod};
     use ecconfigd_git::protocol::Id;
 
     use super::*;
@@ -770,6 +770,36 @@ mod tests {
             assert_eq!(memory.repeated_failure(&restored, &files, after).is_some(), is_remembered);
             assert_eq!(memory.unretried_failures(&restored).next().is_some(), is_remembered);
         }
+    }
+
+    #[test]
+    fn resolved_failure_is_reported_again_when_the_node_refuses_that_release() {
+        let failure = FailedRelease { release: release(2).id(), attempt: 0, generation: 1 };
+        // On revision 3, the node is ahead of its assignment and has nothing to refuse.
+        for (current, expected) in [(release(1), Some(failure)), (release(3), None)] {
+            let mut memory = AgentMemory::bootstrapped(release(1).id(), None);
+            memory.installed = Some(current.id());
+            memory.past_failures.push(failure);
+            let assignment = Assignment { release: release(2), ..assignment_of(release(1)) };
+
+            update(&mut memory, current, assignment, &[HEALTHY]);
+
+            assert_eq!(memory.report(current.id(), true, UpdateMethod::Timer).failed, expected);
+        }
+    }
+
+    #[test]
+    fn refused_stable_release_does_not_hide_the_later_failure_of_a_candidate() {
+        let earlier = FailedRelease { release: release(2).id(), attempt: 0, generation: 1 };
+        let later = FailedRelease { release: release(3).id(), attempt: 0, generation: 2 };
+        let mut memory = AgentMemory::bootstrapped(release(1).id(), None);
+        memory.installed = memory.last_stable;
+        memory.past_failures.push(earlier);
+        memory.failures.push(later);
+
+        update(&mut memory, release(1), assignment_of(release(2)), &[HEALTHY]);
+
+        assert_eq!(memory.report(release(1).id(), true, UpdateMethod::Timer).failed, Some(later));
     }
 
     #[test]

@@ -291,6 +291,23 @@ fn restore_does_not_finish_a_rollout_that_was_aborted_after_the_backup() {
 }
 
 #[test]
+fn restore_does_not_make_a_release_stable_that_failed_after_the_backup() {
+    let mut fleet = without_waves();
+    let bad = CommitSpec::new(EAST, Edit::File { file: 0, effect: Impact::FailsAtOnce, every: 1 });
+    fleet.0.take(Step::Commit(bad));
+    fleet.wait(1).then(Step::Backup).wait(LATER);
+    fleet.then(Step::Commit(CommitSpec::new(EAST, Edit::Revert(1)))).wait(LATER);
+
+    fleet.then(Step::Restore { keeps_rollouts: true }).wait(LATER);
+
+    // The lost revert has the stable files, so the nodes return to those without a reload.
+    fleet.expect(EAST, Stopped, &[(3, 2); 2]);
+    for host in fleet.0.hosts.iter().flatten() {
+        assert_eq!(fleet.0.history.numbered(host.node.current).own.revision, 1);
+    }
+}
+
+#[test]
 fn restore_pauses_the_changes_that_wait_behind_a_stop() {
     let mut fleet = Fleet::new();
     fleet.change(EAST, 0).control(EAST, Abort).change(EAST, 2).then(Step::Backup);
