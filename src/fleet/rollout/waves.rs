@@ -84,8 +84,6 @@ impl WaveTimers {
             && node.progress != Progress::Failed
             && let Ok(index) =
                 self.inherited.binary_search_by_key(&node.bucket, |(bucket, _)| *bucket)
-            // A node that has reported since it timed out is alive, and will try the new candidate.
-            && node.seen <= self.inherited[index].1
         {
             return Some(self.inherited[index].1);
         }

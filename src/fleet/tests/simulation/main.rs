@@ -220,7 +220,7 @@ fn node_that_kept_an_undone_release_restarts_when_it_leaves() {
     explore(seed..seed + 1, Scenario::draw);
 }
 
-/// The canary has missed a deadline of the superseded rollout, but still reports.
+/// The canary refuses the superseded candidate, which failed there before a `pull --now`.
 #[test]
 fn live_canary_does_not_time_out_at_the_start_of_the_next_rollout() {
     let seed = 17_773_448_666;
