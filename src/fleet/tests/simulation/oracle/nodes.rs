@@ -258,6 +258,10 @@ impl Oracle {
         }
         if let Some(newest) = assignment.newest {
             record.grant(newest.id(), view.index);
+            // A held node never restarts. The status lists it as needing a restart.
+            if assignment.kind == AssignmentKind::Held {
+                record.restarted_with &= history.files(newest.id());
+            }
         }
         // Without waves, a commit restarts nothing, even if it removes what the node was restarted with.
         if let Some((before, since)) = &record.assigned
