@@ -116,7 +116,9 @@ impl Oracle {
                     != history.tree(release.global)
             };
             for part in SUBCLUSTERS.filter(|part| *part != origin && lacks_global(*part)) {
-                lines |= history.tree(push.after[part]) & !history.tree(push.before[part]);
+                let added = history.tree(push.after[part]) & !history.tree(push.before[part]);
+                // As in the origin, lines that are stable are not stopped.
+                lines |= added & !history.tree(self.ledger.subclusters[part].stable.own);
             }
         }
         // If the lines of a change that was reverted before the stop are back, another change has them.
