@@ -605,13 +605,16 @@ impl Oracle {
     fn note_end_of_pause(&mut self, step: &PlanningStep<'_>, index: usize) {
         let is_ended =
             step.is(RolloutAction::Resume, index) || step.is(RolloutAction::Promote, index);
-        let own_files = step.history.tree(step.view.heads[index]);
+        let ended = step.view.state(index).history().first();
+        // A change that waits for a window is not part of the candidate that the command has acted on.
+        let candidate = ended.filter(|record| record.ended == self.now / SECOND);
+        let own = candidate.map_or(step.view.heads[index], |record| record.release.own.commit);
+        let own_files = step.history.tree(own);
         let has_own_change =
             own_files != step.history.tree(self.ledger.subclusters[index].stable.own);
         let is_frozen = step.history.policy(step.view.heads[GLOBAL]).frozen[index];
         // A freeze can keep a subcluster on an older revision of `global` than the command has named.
         let named = step.control.map(|(_, _, release)| step.history.tree(release.global));
-        let ended = step.view.state(index).history().first();
         let is_older = is_frozen
             && ended.map(|record| step.history.tree(record.release.global.commit)) != named;
         let is_skipped = (has_own_change || is_older) && step.is(RolloutAction::Promote, GLOBAL);
