@@ -228,6 +228,24 @@ fn live_canary_does_not_time_out_at_the_start_of_the_next_rollout() {
 }
 
 #[test]
+fn held_node_that_pulls_early_does_not_restart() {
+    let seed = 33_556_532_360;
+    explore(seed..seed + 1, Scenario::draw);
+}
+
+#[test]
+fn half_of_a_joint_revert_with_stable_content_is_not_stopped() {
+    let seed = 33_556_553_818;
+    explore(seed..seed + 1, Scenario::draw);
+}
+
+#[test]
+fn promotion_ends_a_pause_although_a_change_waits_for_a_window() {
+    let seed = 33_556_598_174;
+    explore(seed..seed + 1, Scenario::draw);
+}
+
+#[test]
 fn gates_do_not_wait_for_the_traffic_of_a_removed_node() {
     repeat(357_991_417_164_644);
 }
