@@ -45,6 +45,8 @@ retries() { # MANAGER
     rm "$host_root$etc/environment"
 
     hold_lock 30
+    # The background job may truncate the file only after grep has found the output of the previous host in it.
+    : >"$WORK/start"
     in_host $init start >"$WORK/start" 2>&1 || true &
     within 20 grep -q Retrying "$WORK/start"
     stop
