@@ -1,5 +1,7 @@
 //! `eccfg log`.
 
+use std::process::Command;
+
 use crate::fixture::{Server, on_terminal, succeeds};
 use crate::machine::{ECCFG, Machine};
 
@@ -17,7 +19,11 @@ fn log_shows_author_date_paths_and_message() {
     let (head, rest) = entries[1].trim_start().split_once('\n').unwrap();
     let fields: Vec<&str> = head.split(" | ").collect();
     assert_eq!((fields[0], fields[1], fields[3].len()), ("r3", "admin", 7), "{head}");
-    let date = machine.git(".", &["log", "-1", "--format=%cd", "--date=iso"]);
+    // The server may accept a commit in a later second than it was written.
+    let subcluster = server.curl("/subclusters/default?accepted=true").send().json();
+    let accepted = subcluster["accepted"].as_array().unwrap().last().unwrap();
+    let time = format!("--date=@{}", accepted["time"]);
+    let date = succeeds(Command::new("date").args([&time, "+%F %T %z"]).output().unwrap());
     assert_eq!(fields[2], date.trim());
     assert_eq!(
         rest,
