@@ -172,6 +172,31 @@ in_host $init stop >/dev/null
 check_code 6 "6 for an unknown option" in_host $init start
 check_output 'no-such-option' "the reason is printed" in_host $init start
 check_code 3 "no PID file is left" in_host $init status
+
+# Only the shell that becomes the server writes to a file.
+environment <<<'[ ! -f /dev/stdout ] || { echo $$ >>/tmp/launched && sleep 0.5; }'
+check "two concurrent starts succeed" sh_in_host "$init start & $init start && wait \$!"
+check_equal "$(main_pid)" "$(in_host cat /tmp/launched)" "they launch one server, and the PID file names it"
+in_host $init stop >/dev/null
+in_host rm /tmp/launched
+in_host $init start >/dev/null 2>&1 &
+starting=$!
+within 10 in_host test -e /tmp/launched
+check "stop succeeds during a start" in_host $init stop
+wait "$starting" || true
+check_code 1 "that start leaves no server running" in_host pgrep -x ecconfigd
+# A server that never responds, on a host where the start would wait long for it.
+environment <<<'[ ! -f /dev/stdout ] || { echo $$ >/tmp/launched && exec sleep 600; }'
+in_host rm /tmp/launched
+sh_in_host "echo cluster_name=default >$etc/cluster.boot"
+in_host env TRY=30 $init start >/dev/null 2>&1 &
+starting=$!
+within 10 in_host test -s /tmp/launched
+check "stop does not wait for the start's timeout" in_host timeout 30 $init stop
+check "that start fails" not wait "$starting"
+check_code 1 "its process is gone" alive "$(in_host cat /tmp/launched)"
+in_host rm $etc/cluster.boot
+check "the service user cannot block a start or stop" not in_host runuser -u ecuser -- flock /run/ecconfigd.lock true
 rm "$host_root$etc/environment"
 
 by_hand() {
