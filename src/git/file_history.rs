@@ -23,6 +23,8 @@ pub fn versions<'a>(
     max_commits: usize,
     max_size: usize,
 ) -> impl Iterator<Item = Result<(crate::protocol::Id, CommittedFile), git2::Error>> + 'a {
+    use crate::object_header::ObjectHeader;
+
     let mut next = (!tip.is_zero()).then(|| git2::Oid::from(tip));
     let mut newer = None;
     let mut step = move || -> Result<_, git2::Error> {
@@ -37,7 +39,7 @@ pub fn versions<'a>(
 
         let file = match entry {
             None => CommittedFile::Missing,
-            Some((blob, 0o100644 | 0o100755)) => match repository.odb()?.read_header(blob)? {
+            Some((blob, 0o100644 | 0o100755)) => match repository.odb()?.header(blob)? {
                 (size, _) if size > max_size => CommittedFile::TooLarge,
                 _ => CommittedFile::Content(repository.find_blob(blob)?.content().to_vec()),
             },

@@ -15,6 +15,8 @@ pub mod lines;
 #[cfg(feature = "libgit2")]
 pub mod merge;
 #[cfg(feature = "libgit2")]
+pub mod object_header;
+#[cfg(feature = "libgit2")]
 pub mod pack_format;
 #[cfg(feature = "libgit2")]
 pub mod pack_intake;

@@ -2,6 +2,8 @@
 
 use git2::{Blob, DiffOptions, Error, Oid, Patch, Repository};
 
+use crate::object_header::ObjectHeader;
+
 /// Maximum size of such a file, in bytes.
 pub const MAX_TEXT: usize = 4 << 20;
 /// Maximum number of lines in such a file. A comparison takes about 150 bytes for each, even an empty one.
@@ -19,7 +21,7 @@ pub fn is_comparable(content: &[u8]) -> bool {
 
 /// Reads a file if it is within the limits.
 pub fn read_comparable(repository: &Repository, id: Oid) -> Result<Option<Blob<'_>>, Error> {
-    let (size, _) = repository.odb()?.read_header(id)?;
+    let (size, _) = repository.odb()?.header(id)?;
     if size > MAX_TEXT {
         return Ok(None);
     }

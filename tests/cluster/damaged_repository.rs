@@ -47,6 +47,14 @@ const DAMAGE: &[(&str, Damage)] = &[
     ("an index is missing", |repository| fs::remove_file(newest(repository, "idx")).unwrap()),
     ("a pack has a flipped bit", |repository| flip(&newest(repository, "pack"))),
     ("an index has a flipped bit", |repository| flip(&newest(repository, "idx"))),
+    ("the objects in a pack have an invalid type", |repository| {
+        let pack = newest(repository, "pack");
+        let mut content = fs::read(&pack).unwrap();
+        // libgit2 checks the header and the trailer when it opens the pack.
+        let trailer = content.len() - 20;
+        content[12..trailer].fill(0);
+        write(&pack, &content);
+    }),
     ("a pack is truncated", |repository| {
         let pack = newest(repository, "pack");
         let content = fs::read(&pack).unwrap();

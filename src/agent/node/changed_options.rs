@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 
+use ecconfigd_git::object_header::ObjectHeader;
 use ecconfigd_validation::{self as validation, FileAnalysis, Format, analyze, analyze_oversized};
 use ecconfigd_worktree::{FileVersion, WorkingCopy, difference};
 use git2::{Oid, Repository};
@@ -89,7 +90,7 @@ fn analysis(
     let Some(file) = file.filter(|file| !file.is_link()) else {
         return Ok(FileAnalysis::default());
     };
-    let (size, _) = repository.odb()?.read_header(file.id)?;
+    let (size, _) = repository.odb()?.header(file.id)?;
     if format.is_none() && size > MAX_UNNAMED {
         return Ok(FileAnalysis::default());
     }

@@ -7,6 +7,7 @@ use std::hash::{BuildHasher, RandomState};
 
 use ecconfigd_api::ReleaseId;
 use ecconfigd_fleet::agent::NodeFiles;
+use ecconfigd_git::object_header::ObjectHeader;
 use ecconfigd_worktree::{FileVersion, WorkingCopy, difference};
 use git2::Repository;
 use serde::{Deserialize, Serialize};
@@ -80,7 +81,7 @@ fn line_hashes(
     file: Option<FileVersion>,
 ) -> Result<BTreeSet<u64>, git2::Error> {
     let Some(file) = file else { return Ok(BTreeSet::new()) };
-    let (size, _) = repository.odb()?.read_header(file.id)?;
+    let (size, _) = repository.odb()?.header(file.id)?;
     if size > MAX_SPLIT_BYTES {
         return Ok([hasher.hash_one(file.id)].into());
     }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use ecconfigd_base::message::Label;
 use ecconfigd_base::time::WorkTimer;
+use ecconfigd_git::object_header::ObjectHeader;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::config::Severity;
@@ -203,7 +204,7 @@ impl LiveChange<'_> {
         let after = tree(new)?;
         let content = |tree: &Option<git2::Tree<'_>>, path: &str| {
             let id = tree.as_ref()?.get_path(path.strip_prefix(dir)?.as_ref()).ok()?.id();
-            odb.read_header(id).ok().filter(|(size, _)| *size <= MAX_KEY_SEARCH)?;
+            odb.header(id).ok().filter(|(size, _)| *size <= MAX_KEY_SEARCH)?;
             Some(self.repository.find_blob(id).ok()?.content().to_owned())
         };
         let paths = changed_paths(self.repository, old.tree, new.tree)?;

@@ -47,6 +47,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 
 use ecconfigd_base::bounded_cache::BoundedCache;
+use ecconfigd_git::object_header::ObjectHeader;
 use ecconfigd_repository::Error;
 use ecconfigd_validation::{FileAnalysis, Format, analyze, analyze_oversized};
 use git2::{Oid, Repository};
@@ -112,7 +113,7 @@ impl AnalysisCache {
             return Ok(analysis);
         }
         let odb = repository.odb()?;
-        let analysis = match analyze_oversized(format, odb.read_header(blob)?.0) {
+        let analysis = match analyze_oversized(format, odb.header(blob)?.0) {
             Some(too_large) => too_large,
             None => {
                 let _guard = self.parse_lock.lock();

@@ -3,6 +3,7 @@
 use std::cell::Cell;
 
 use ecconfigd_base::bounded_cache::BoundedCache;
+use ecconfigd_git::object_header::ObjectHeader;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_validation::KeyFileSummary;
 use git2::{Oid, Repository};
@@ -85,7 +86,7 @@ impl<'a> SiteSecrets<'a> {
             spent.update(|spent| spent + summary.cost);
             return Ok(Some(summary.content));
         }
-        let (size, _) = repository.odb()?.read_header(blob)?;
+        let (size, _) = repository.odb()?.header(blob)?;
         let cost = size.max(MIN_SECRET_BYTES);
         spent.update(|spent| spent + cost);
         let content = keys.key_file(repository, blob)?;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
+use ecconfigd_git::object_header::ObjectHeader;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::{GLOBAL, MAX_DEPTH};
 use ecconfigd_repository::{Error, Store};
@@ -125,7 +126,7 @@ impl<'a> SiteFiles<'a> {
     pub(super) fn content(&self, path: &str) -> Option<Vec<u8>> {
         let File { repository, blob } = self.files.get(path)?;
         let blob = (*blob)?;
-        let (size, _) = repository.odb().ok()?.read_header(blob).ok()?;
+        let (size, _) = repository.odb().ok()?.header(blob).ok()?;
         // No diagnostic quotes a file that is too large to be checked.
         if size > MAX_CONFIGURATION {
             return None;

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use ecconfigd_api::{NumberedCommit, SelectedSpan};
 use ecconfigd_base::print::printable;
 use ecconfigd_git::merge::revision::{self, CherryPick, PickSide};
+use ecconfigd_git::object_header::ObjectHeader;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_git::tree_files::TreeFiles;
 use ecconfigd_repository::{Subcluster, add_objects, new_objects};
@@ -127,7 +128,7 @@ fn changed_files(
     let odb = repository.odb()?;
     let mut bytes = 0;
     for (path, version) in files.iter().filter(|(path, new)| before.get(*path) != Some(new)) {
-        bytes += odb.read_header(version.id)?.0;
+        bytes += odb.header(version.id)?.0;
         if bytes > MAX_BYTES {
             let limit = MAX_BYTES >> 20;
             return Err(Error::Inapplicable(

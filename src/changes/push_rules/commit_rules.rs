@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use ecconfigd_git::commit_signature::{CommitSignature, signed_payload};
+use ecconfigd_git::object_header::ObjectHeader;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_policy::{ConfigChange, NewSubcluster, PolicyRejection};
 use ecconfigd_repository::{
@@ -131,7 +132,7 @@ impl SignedCommit {
             true
         })?;
         for id in objects {
-            let (_, kind) = odb.read_header(id)?;
+            let (_, kind) = odb.header(id)?;
             if kind == ObjectType::Commit && signed_payload(odb.read(id)?.data()) == self.payload {
                 return Ok(true);
             }

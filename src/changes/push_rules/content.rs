@@ -6,6 +6,7 @@
 use std::cell::RefCell;
 use std::collections::HashSet;
 
+use ecconfigd_git::object_header::ObjectHeader;
 use ecconfigd_git::protocol::RefCommand;
 use ecconfigd_momentum::{GLOBAL, checkout_obstacle, is_subversion_metadata};
 use ecconfigd_repository::tree_walk::TreeVisitor;
@@ -113,7 +114,7 @@ impl PushedContent<'_> {
     ) -> Result<(), Error> {
         let mut rest = quarantine.pushed_objects()?;
         let odb = self.repository.odb()?;
-        let is_blob = |id| matches!(odb.read_header(id), Ok((_, ObjectType::Blob)));
+        let is_blob = |id| matches!(odb.header(id), Ok((_, ObjectType::Blob)));
         rest.retain(|id| !self.passed.borrow().contains(id) && !is_blob(*id));
         if rest.is_empty() {
             return Ok(());
@@ -131,13 +132,13 @@ impl PushedContent<'_> {
         let mut commits = Vec::new();
         let mut trees = Vec::new();
         for id in new {
-            match odb.read_header(id)? {
+            match odb.header(id)? {
                 (_, ObjectType::Commit) => commits.push(id),
                 (_, ObjectType::Tree) => trees.push(id),
                 (_, ObjectType::Tag) => {
                     self.check_header(id, headers::check_tag)?;
                     // The target must exist. If it is new, it gets its own turn.
-                    odb.read_header(self.repository.find_tag(id)?.target_id())?;
+                    odb.header(self.repository.find_tag(id)?.target_id())?;
                 }
                 _ => {}
             }
@@ -234,7 +235,7 @@ impl PushedContent<'_> {
             return Err(Error::Cancelled);
         }
         let odb = self.repository.odb()?;
-        let (length, kind) = odb.read_header(id)?;
+        let (length, kind) = odb.header(id)?;
         if length > MAX_HEADER {
             return Err(Error::BadPack(format!(
                 "{kind} {id} is too large ({length} bytes, limit {MAX_HEADER})"
@@ -256,7 +257,7 @@ struct NewObjects<'a> {
 impl NewObjects<'_> {
     /// Checks a new file or symlink.
     fn check_file(&self, file: &TreeEntry<'_>, path: &[u8]) -> Result<(), Error> {
-        let length = match self.odb.read_header(file.id()) {
+        let length = match self.odb.header(file.id()) {
             Ok((length, ObjectType::Blob)) => length,
             Ok(_) => return Err(reject_path(path, "has a file mode but is not a blob")),
             Err(_) => return Err(reject_path(path, "is missing from the push")),

@@ -1,5 +1,6 @@
 //! Measures an update of the `running` branch for [`ecconfigd_policy::running`].
 
+use ecconfigd_git::object_header::ObjectHeader;
 use ecconfigd_git::protocol::RefCommand;
 use ecconfigd_policy::running::{ChangedDirectory, DirectorySize, MAX_NODE_FILES, RunningChange};
 use ecconfigd_repository::tree_walk::differing_entries;
@@ -42,7 +43,7 @@ fn measure(
         let node = String::from_utf8_lossy(entry.name_bytes()).into_owned();
         changed.push(ChangedDirectory { node, is_new: before.is_none(), size });
     }
-    let (root_bytes, _) = repository.odb()?.read_header(new.id())?;
+    let (root_bytes, _) = repository.odb()?.header(new.id())?;
     Ok(RunningChange { changed, root_bytes, stored_bytes })
 }
 
@@ -53,7 +54,7 @@ fn add_size(
     size: &mut DirectorySize,
 ) -> Result<(), Error> {
     if entry.kind() != Some(ObjectType::Tree) {
-        size.bytes += repository.odb()?.read_header(entry.id())?.0 as u64;
+        size.bytes += repository.odb()?.header(entry.id())?.0 as u64;
         return Ok(());
     }
     for child in &repository.find_tree(entry.id())? {

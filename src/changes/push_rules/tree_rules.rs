@@ -3,6 +3,7 @@
 
 use std::collections::HashSet;
 
+use ecconfigd_git::object_header::ObjectHeader;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::name_obstacle;
 use ecconfigd_repository::Error;
@@ -32,7 +33,7 @@ impl<'a> TreeRules<'a> {
             let mode = format!("{:o} ", entry.filemode_raw());
             mode.len() + entry.name_bytes().len() + b"\0".len() + Id::ZERO.as_bytes().len()
         });
-        if self.odb.read_header(tree.id())?.0 == sizes.sum::<usize>() {
+        if self.odb.header(tree.id())?.0 == sizes.sum::<usize>() {
             Ok(())
         } else {
             Err(reject_path(path, "contains zero-padded file modes"))

@@ -4,6 +4,7 @@
 //! therefore expand to billions of paths, which servers and nodes hold in memory when they compare or check out commits.
 
 use ecconfigd_base::bounded_cache::BoundedCache;
+use ecconfigd_git::object_header::ObjectHeader;
 use ecconfigd_momentum::{MAX_DEPTH, MAX_PATH, path_obstacle};
 use ecconfigd_repository::Error;
 use ecconfigd_repository::tree_walk::differing_entries;
@@ -111,7 +112,7 @@ struct SizeWalk<'a> {
 
 impl<'a> SizeWalk<'a> {
     fn read(&mut self, id: Oid) -> Result<Tree<'a>, Error> {
-        let (length, _) = self.repository.odb()?.read_header(id)?;
+        let (length, _) = self.repository.odb()?.header(id)?;
         self.tree_bytes += length;
         if self.tree_bytes > MAX_TREE_BYTES {
             return Err(too_large());

@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use ecconfigd_api::{ErrorCode, Problem};
 use ecconfigd_base::message::Message;
 use ecconfigd_base::secret_path;
+use ecconfigd_git::object_header::ObjectHeader;
 use ecconfigd_git::protocol::RefCommand;
 use ecconfigd_momentum::{MAX_DEPTH, path_obstacle};
 use ecconfigd_repository::tree_walk::differing_entries;
@@ -297,7 +298,7 @@ fn links_by_target(
 /// `None` if no server would decrypt the blob.
 fn ciphertext_id(repository: &Repository, blob: Oid) -> Result<Option<CiphertextId>, git2::Error> {
     let odb = repository.odb()?;
-    if odb.read_header(blob)?.0 > MAX_CIPHERTEXT_BYTES {
+    if odb.header(blob)?.0 > MAX_CIPHERTEXT_BYTES {
         return Ok(None);
     }
     Ok(CiphertextId::of(odb.read(blob)?.data()).ok())
@@ -336,7 +337,7 @@ impl<'a> OriginalSearch<'a> {
             true
         })?;
         for id in objects {
-            let found = odb.read_header(id).and_then(|(_, kind)| match kind {
+            let found = odb.header(id).and_then(|(_, kind)| match kind {
                 ObjectType::Commit => self.commit(id),
                 _ => Ok(None),
             });

@@ -15,6 +15,7 @@ use ecconfigd_base::message::Message;
 use ecconfigd_base::print::printable;
 use ecconfigd_base::secret_path;
 use ecconfigd_git::diff::SecretChange;
+use ecconfigd_git::object_header::ObjectHeader;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::path_obstacle;
 use ecconfigd_policy::approval::PROPOSALS;
@@ -99,7 +100,7 @@ impl SubclusterKeys {
     /// Decrypts a blob with the newest key that fits, and returns that key's recipient too.
     fn decrypt(&self, repository: &Repository, blob: Oid) -> Result<Decrypted<'_>, git2::Error> {
         let odb = repository.odb()?;
-        if odb.read_header(blob)?.0 > MAX_CIPHERTEXT_BYTES {
+        if odb.header(blob)?.0 > MAX_CIPHERTEXT_BYTES {
             return Ok(Err(SecretError::TooLarge));
         }
         let ciphertext = odb.read(blob)?;
@@ -418,7 +419,7 @@ impl PlaintextComparer {
             return Ok(None);
         }
         for blob in [old, new] {
-            self.compared_bytes += repository.odb()?.read_header(blob.into())?.0;
+            self.compared_bytes += repository.odb()?.header(blob.into())?.0;
         }
         let old = self.keys.decrypt(repository, old.into())?;
         let new = self.keys.decrypt(repository, new.into())?;

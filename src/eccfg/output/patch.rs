@@ -4,6 +4,7 @@ use ecconfigd_api::output::AffectedFile;
 use ecconfigd_base::print::{self, for_terminal, printable};
 use ecconfigd_git::diff::{Diff, PatchPart};
 use ecconfigd_git::lines::read_comparable;
+use ecconfigd_git::object_header::ObjectHeader;
 use ecconfigd_worktree::{Checkout, FileStatus, TreeFiles, write_tree};
 use git2::{
     Delta, DiffDelta, DiffFindOptions, DiffOptions, DiffStatsFormat, Patch, Repository, Tree,
@@ -125,7 +126,7 @@ fn smallest_excessive_size(
 fn excessive_size(repository: &Repository, delta: &DiffDelta<'_>) -> Result<Option<usize>, Error> {
     for id in [delta.old_file().id(), delta.new_file().id()] {
         if !id.is_zero() && read_comparable(repository, id)?.is_none() {
-            return Ok(Some(repository.odb()?.read_header(id)?.0));
+            return Ok(Some(repository.odb()?.header(id)?.0));
         }
     }
     Ok(None)

@@ -9,6 +9,7 @@ use ecconfigd_api::EffectiveDiff;
 use ecconfigd_base::secret_path;
 use ecconfigd_evaluate::NodeProfile;
 use ecconfigd_git::file_history::CommittedFile;
+use ecconfigd_git::object_header::ObjectHeader;
 use ecconfigd_momentum::config::Severity;
 use ecconfigd_momentum::include_path::WORKING_COPY;
 use ecconfigd_momentum::is_same_node;
@@ -365,7 +366,7 @@ impl<'r> Part<'r> {
 impl File<'_> {
     /// The size of the blob, in bytes.
     pub fn size(&self) -> Result<usize, git2::Error> {
-        Ok(self.repository.odb()?.read_header(self.id)?.0)
+        Ok(self.repository.odb()?.header(self.id)?.0)
     }
 
     /// The content, unless the file is too large for any check.

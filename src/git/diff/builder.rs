@@ -12,6 +12,7 @@ use super::{
     Diff, DiffLine, FileDiff, Hunk, PatchEntry, PatchNote, PatchNoteCode, escape, is_invisible,
 };
 use crate::lines::{MAX_TEXT, is_comparable, lines_of};
+use crate::object_header::ObjectHeader;
 use crate::tree_files::{FILE, FileVersion, LINK, TreeFiles};
 
 /// Maximum size of a diff as text, and of a file that is shown to a reviewer, in bytes.
@@ -428,7 +429,7 @@ impl DiffBuilder {
 
 fn blob_size(odb: &Odb<'_>, id: Option<Oid>) -> Result<usize, Error> {
     let Some(id) = id else { return Ok(0) };
-    let (size, _) = odb.read_header(id)?;
+    let (size, _) = odb.header(id)?;
     Ok(size)
 }
 

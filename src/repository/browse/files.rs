@@ -1,6 +1,7 @@
 //! Reads a path at a revision, for display.
 
 use ecconfigd_git::lines::read_comparable;
+use ecconfigd_git::object_header::ObjectHeader;
 use ecconfigd_git::protocol::Id;
 use git2::{ErrorCode, ObjectType, Oid, Repository, TreeEntry};
 
@@ -27,7 +28,7 @@ impl BrowsedPath {
     }
 
     pub(super) fn read(repository: &Repository, id: Oid) -> Result<Self, Error> {
-        let (size, kind) = repository.odb()?.read_header(id)?;
+        let (size, kind) = repository.odb()?.header(id)?;
         if kind == ObjectType::Tree {
             let name = |entry: TreeEntry<'_>| {
                 let slash = if entry.kind() == Some(ObjectType::Tree) { "/" } else { "" };

@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use ecconfigd_base::{glob, secret_path};
+use ecconfigd_git::object_header::ObjectHeader;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::masking::mask;
 use git2::{ObjectType, Oid, Repository};
@@ -143,7 +144,7 @@ impl<'a> FileSearch<'a> {
         if secret_path::decrypted(path.as_bytes()).is_some() {
             return Ok(());
         }
-        let (size, _) = repository.odb()?.read_header(file.id)?;
+        let (size, _) = repository.odb()?.header(file.id)?;
         if size > MAX_TEXT {
             self.add_oversized(subcluster, path);
             return Ok(());

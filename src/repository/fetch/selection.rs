@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 
+use ecconfigd_git::object_header::ObjectHeader;
 use git2::{ObjectType, Odb, Oid, Repository, Tree, TreeEntry};
 
 use super::shallow::{self, ShallowBoundary};
@@ -56,7 +57,7 @@ impl Wants {
     ) -> Result<Option<Oid>, Error> {
         // git clients match this text exactly.
         let unknown = |_| Error::NotFound(format!("upload-pack: not our ref {id}").into());
-        let (_, kind) = odb.read_header(id).map_err(unknown)?;
+        let (_, kind) = odb.header(id).map_err(unknown)?;
         match kind {
             ObjectType::Commit => self.commits.push(id),
             ObjectType::Tree => self.trees.push(id),
@@ -108,7 +109,7 @@ impl Commits {
         client_shallow: &HashSet<Oid>,
     ) -> Result<Self, Error> {
         let odb = repository.odb()?;
-        let is_commit = |&id: &Oid| matches!(odb.read_header(id), Ok((_, ObjectType::Commit)));
+        let is_commit = |&id: &Oid| matches!(odb.header(id), Ok((_, ObjectType::Commit)));
         let common: Vec<Oid> = common.iter().copied().filter(is_commit).collect();
         let mut available = shallow::ancestors(repository, &common, client_shallow)?;
         let mut send = Vec::new();

@@ -4,6 +4,7 @@
 
 use std::collections::HashSet;
 
+use ecconfigd_git::object_header::ObjectHeader;
 use ecconfigd_git::protocol::{Deepen, FetchRequest, ShallowUpdate};
 use git2::{ObjectType, Oid, Repository};
 
@@ -29,7 +30,7 @@ pub(crate) fn boundary(
 ) -> Result<Option<ShallowBoundary>, Error> {
     let odb = repository.odb()?;
     // Ignore shallow lines that do not name a commit in this repository.
-    let is_commit = |&id: &Oid| matches!(odb.read_header(id), Ok((_, ObjectType::Commit)));
+    let is_commit = |&id: &Oid| matches!(odb.header(id), Ok((_, ObjectType::Commit)));
     let client: HashSet<Oid> =
         request.shallow.iter().map(|&id| Oid::from(id)).filter(is_commit).collect();
     let range = match &request.deepen {

@@ -12,6 +12,7 @@ use std::mem;
 use std::os::unix::fs::FileExt;
 use std::rc::Rc;
 
+use ecconfigd_git::object_header::ObjectHeader;
 use flate2::bufread::ZlibDecoder;
 use git2::{ObjectType, Odb, Oid};
 use sha1::{Digest, Sha1};
@@ -142,7 +143,7 @@ impl<'a> Deltas<'a> {
     fn resolve_external(&mut self, odb: &Odb<'_>) -> Result<(), Error> {
         let mut outside = HashMap::new();
         for (base, dependents) in mem::take(&mut self.ref_deltas) {
-            let Ok((length, kind)) = odb.read_header(base) else {
+            let Ok((length, kind)) = odb.header(base) else {
                 // A delta against another external base may still produce it.
                 self.ref_deltas.insert(base, dependents);
                 continue;

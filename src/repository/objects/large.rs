@@ -1,5 +1,6 @@
 //! Lets one thread at a time work on large objects, which libgit2 can only load whole, together with their delta bases.
 
+use ecconfigd_git::object_header::ObjectHeader;
 use git2::{Oid, Repository};
 use parking_lot::{FairMutex, FairMutexGuard};
 use tokio::sync::Notify;
@@ -27,7 +28,7 @@ impl LargeObjectGuard {
 
     /// Call this before loading an object. Blocks.
     pub(crate) fn admit(&mut self, repository: &Repository, id: Oid) -> Result<(), git2::Error> {
-        let (size, _) = repository.odb()?.read_header(id)?;
+        let (size, _) = repository.odb()?.header(id)?;
         self.admit_bytes(size as u64);
         Ok(())
     }
@@ -37,7 +38,7 @@ impl LargeObjectGuard {
     /// # Errors
     /// [`Error::InProgress`] if another thread has the lock.
     pub(crate) fn try_admit(&mut self, repository: &Repository, id: Oid) -> Result<(), Error> {
-        let (size, _) = repository.odb()?.read_header(id)?;
+        let (size, _) = repository.odb()?.header(id)?;
         if self.0.is_none() && size as u64 > MAX_SMALL {
             self.0 = Some(LOCK.try_lock().ok_or(Error::InProgress(PackInProgress::LargeObject))?);
         }

@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 
+use ecconfigd_git::object_header::ObjectHeader;
 use git2::{ErrorCode, ObjectType, Oid, Repository};
 
 use super::large::LargeObjectGuard;
@@ -37,7 +38,7 @@ pub(crate) fn walk(
         let missing = |error| missing(error, id);
         let kind = match kind {
             Some(kind) => kind,
-            None => odb.read_header(id).map_err(missing)?.1,
+            None => odb.header(id).map_err(missing)?.1,
         };
         match kind {
             ObjectType::Commit => {

@@ -9,6 +9,7 @@ use std::fs::File;
 use std::path::Path;
 use std::time::Duration;
 
+use ecconfigd_git::object_header::ObjectHeader;
 use ecconfigd_git::pack_format::merge;
 use ecconfigd_git::pack_intake::PackFiles;
 use git2::{ErrorClass, ErrorCode, ObjectType, Oid, Repository, Tree, TreeEntry};
@@ -175,7 +176,7 @@ fn newest_first(
     let odb = repository.odb()?;
     let mut commits = Vec::new();
     for &id in wanted {
-        if odb.read_header(id)?.1 == ObjectType::Commit
+        if odb.header(id)?.1 == ObjectType::Commit
             && let Ok(commit) = repository.find_commit(id)
         {
             commits.push((revision_number(id), commit.time().seconds(), id));

@@ -3,6 +3,7 @@
 use std::io::Write;
 use std::path::Path;
 
+use ecconfigd_git::object_header::ObjectHeader;
 use ecconfigd_git::protocol::Id;
 use git2::{ErrorCode, ObjectType, Oid, Repository, Tree};
 
@@ -129,7 +130,7 @@ impl Subcluster {
                     &repository.find_tree(entry.id())?,
                 )?)),
                 _ => {
-                    let (length, _) = repository.odb()?.read_header(entry.id())?;
+                    let (length, _) = repository.odb()?.header(entry.id())?;
                     if length > limit {
                         return Ok(PathContent::Large(entry.id().into(), length as u64));
                     }
@@ -218,7 +219,7 @@ fn list(repository: &Repository, tree: &Tree<'_>) -> Result<Vec<DirEntry>, Error
         };
         let size = match kind {
             EntryKind::Directory => None,
-            _ => Some(odb.read_header(entry.id())?.0 as u64),
+            _ => Some(odb.header(entry.id())?.0 as u64),
         };
         let name = String::from_utf8_lossy(entry.name_bytes()).into_owned();
         entries.push(DirEntry { name, kind, size, id: entry.id().into() });

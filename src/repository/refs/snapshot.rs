@@ -1,5 +1,6 @@
 //! Immutable snapshots of a repository's refs.
 
+use ecconfigd_git::object_header::ObjectHeader;
 use ecconfigd_git::protocol::{Advertised, Id};
 use git2::{ErrorCode, ObjectType, Oid, Repository};
 use serde::{Deserialize, Serialize};
@@ -31,7 +32,7 @@ pub struct RefValue {
 impl RefValue {
     /// Peels `target` if it is an annotated tag.
     pub(crate) fn read(repository: &Repository, name: String, target: Id) -> Result<Self, Error> {
-        let (_, kind) = repository.odb()?.read_header(target.into())?;
+        let (_, kind) = repository.odb()?.header(target.into())?;
         let peeled = match kind {
             ObjectType::Tag => {
                 let tag = repository.find_tag(target.into())?;

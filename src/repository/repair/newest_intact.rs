@@ -4,6 +4,7 @@
 //! the newest intact revision and logs the missing commits.
 
 use ecconfigd_base::events;
+use ecconfigd_git::object_header::ObjectHeader;
 use git2::{ErrorCode, Oid, Repository};
 
 use crate::objects::pack_list;
@@ -67,7 +68,7 @@ fn dangling_refs(
         let reference = reference?;
         let (Ok(name), Some(target)) = (reference.name(), reference.target()) else { continue };
         if ref_names::is_allowed(name)
-            && (is_missing(odb.read_header(target).map(drop))
+            && (is_missing(odb.header(target).map(drop))
                 || name == BOOT && is_missing(check_history(subcluster, repository, target)))
         {
             dangling.push((name.to_owned(), target));

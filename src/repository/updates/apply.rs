@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
+use ecconfigd_git::object_header::ObjectHeader;
 use git2::{Oid, Repository, Transaction};
 use serde::{Deserialize, Serialize};
 
@@ -77,7 +78,7 @@ impl SubclusterWriter<'_> {
         self.read(|repository| {
             let odb = repository.odb()?;
             for update in updates.iter().filter(|update| !update.new.is_zero()) {
-                odb.read_header(update.new.into())?;
+                odb.header(update.new.into())?;
             }
             Ok(())
         })?;

@@ -4,6 +4,7 @@
 use std::collections::{BTreeSet, HashSet};
 
 use ecconfigd_base::secret_path;
+use ecconfigd_git::object_header::ObjectHeader;
 use ecconfigd_secrets::{MAX_CIPHERTEXT_BYTES, SecretKey};
 use git2::{FileMode, ObjectType, Oid, Repository, Tree};
 
@@ -110,7 +111,7 @@ impl<'a> SecretFilter<'a> {
     fn decrypt(&self, blob: Oid) -> Result<Option<Oid>, Error> {
         let SecretHandling::Decrypt(keys) = self.handling else { return Ok(None) };
         let odb = self.repository.odb()?;
-        let (size, _) = odb.read_header(blob)?;
+        let (size, _) = odb.header(blob)?;
         if size > MAX_CIPHERTEXT_BYTES {
             return Ok(None);
         }
