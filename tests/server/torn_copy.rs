@@ -74,6 +74,42 @@ fn references_are_not_reset_while_a_pack_is_corrupt() {
     assert_eq!(fs::read_to_string(boot).unwrap().trim(), clone.rev("HEAD"));
 }
 
+#[test]
+fn corrupt_index_is_rebuilt_and_no_revision_is_lost() {
+    let (server, commit) = start_with_corrupt_newest(&["idx"]);
+    assert_eq!(server.git().clone_of("default").rev("HEAD"), commit);
+    assert!(server.log().contains("was corrupt and has been rebuilt"), "{}", server.log());
+    server.fsck("default");
+}
+
+#[test]
+fn references_are_not_reset_if_a_corrupt_index_cannot_be_rebuilt() {
+    let (server, commit) = start_with_corrupt_newest(&["idx", "pack"]);
+    assert_eq!(server.curl("/config/default/boot/").send().status, 503);
+    let boot = server.repository("default").join("refs/heads/boot");
+    assert_eq!(fs::read_to_string(boot).unwrap().trim(), commit);
+}
+
+/// Corrupts these files of the newest commit's pack, except for their checksums. Returns that commit.
+fn start_with_corrupt_newest(extensions: &[&str]) -> (Server, String) {
+    let mut server = Server::start();
+    let dir = server.repository("default").join("objects/pack");
+    let files = || fs::read_dir(&dir).unwrap().map(|entry| entry.unwrap().path());
+    let older = Vec::from_iter(files());
+    let commit = server.git().clone_of("default").push_file("default/a.conf", "whole\n");
+    server.stop();
+    let newest = files().find(|file| !older.contains(file)).unwrap();
+    for extension in extensions {
+        let file = newest.with_extension(extension);
+        let mut content = fs::read(&file).unwrap();
+        let checksums = content.len() - 40;
+        content[12..checksums].fill(0);
+        fs::remove_file(&file).unwrap();
+        fs::write(&file, content).unwrap();
+    }
+    (server.start_again(Options::default()), commit)
+}
+
 fn start_on_torn_copy(server: Server, first: &str, clone: &Clone) -> (Server, Vec<String>) {
     start_on_torn_copy_without(server, first, clone, &[])
 }

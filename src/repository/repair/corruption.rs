@@ -226,7 +226,7 @@ fn loose_objects(objects: &Path) -> Result<Odb<'static>, git2::Error> {
     Ok(odb)
 }
 
-fn entries(dir: &Path, include: fn(&fs::FileType) -> bool) -> io::Result<Vec<PathBuf>> {
+pub(super) fn entries(dir: &Path, include: fn(&fs::FileType) -> bool) -> io::Result<Vec<PathBuf>> {
     let Some(entries) = if_present(fs::read_dir(dir))? else { return Ok(Vec::new()) };
     let mut found = Vec::new();
     for entry in entries {
@@ -238,7 +238,7 @@ fn entries(dir: &Path, include: fn(&fs::FileType) -> bool) -> io::Result<Vec<Pat
     Ok(found)
 }
 
-fn move_aside(repository: &Path, path: &Path) -> io::Result<()> {
+pub(super) fn move_aside(repository: &Path, path: &Path) -> io::Result<()> {
     let name = path.strip_prefix(repository).unwrap_or(path).to_string_lossy();
     let dir = repository.join(CORRUPT_DIR);
     ensure_dir(&dir)?;

@@ -6,6 +6,7 @@ mod check;
 pub(super) mod corruption;
 pub(super) mod newest_intact;
 mod offline;
+pub(super) mod pack_indexes;
 mod repository_files;
 mod restore;
 pub(super) mod startup_cleanup;

@@ -11,7 +11,7 @@ use ecconfigd_base::files::{sync_dir, sync_tree};
 use ecconfigd_git::libgit2;
 use git2::Repository;
 
-use super::{check, corruption, restore};
+use super::{check, corruption, pack_indexes, restore};
 use crate::refs::ref_names;
 use crate::refs::snapshot::ref_on_disk;
 use crate::subclusters::create::create_files;
@@ -71,6 +71,11 @@ pub fn isolate_corrupt_files(store: &Store, name: &str) -> Result<Vec<String>, E
         }
         Err(error) => return Err(error.into()),
     };
+    // First, or an intact pack would be moved aside with its index, although it may be the only copy.
+    pack_indexes::rebuild_corrupt(name, &path)?;
+    if let Some(known) = store.last_opened(name) {
+        known.invalidate_handles();
+    }
     let found =
         [corruption::files(&path, store.parse_overrides)?, corruption::objects(&path)?].concat();
     corrupt.extend(corruption::move_all_aside(&path, &found)?);

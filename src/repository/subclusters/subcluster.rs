@@ -20,7 +20,7 @@ use super::handles::{Handles, OldReaders};
 use super::maintenance::MaintenanceQueue;
 use crate::refs::revisions::Revisions;
 use crate::refs::snapshot::{RefValue, ref_on_disk};
-use crate::repair::{newest_intact, startup_cleanup};
+use crate::repair::{newest_intact, pack_indexes, startup_cleanup};
 use crate::segments::Segments;
 use crate::updates::unsynced::UnsyncedFiles;
 use crate::updates::{intent_record, overrides};
@@ -95,6 +95,7 @@ impl Subcluster {
 
         // First, because the lock files of a crashed process would block the ref updates below.
         startup_cleanup::clean_up(&self.path)?;
+        pack_indexes::rebuild_corrupt(self.name.as_str(), &self.path)?;
         self.read(|repository| intent_record::complete_interrupted(self, repository))?;
         let restored_refs =
             self.read(|repository| newest_intact::restore_dangling_refs(self, repository))?;
