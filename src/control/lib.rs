@@ -24,6 +24,7 @@
 
 mod app;
 pub mod approval;
+mod blocking_work;
 mod caller;
 pub mod changes;
 pub mod credentials;

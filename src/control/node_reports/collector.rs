@@ -11,13 +11,13 @@ use ecconfigd_fleet::OFFLINE_AFTER;
 use ecconfigd_replication::{Log, NodeReportResponses};
 use serde_json::json;
 use tokio::sync::Mutex;
-use tokio::task;
 use tokio::time::sleep;
 
 use super::budget;
 use super::exchange::{ReportRequest, read_reports, respond};
 use super::received::ReceivedReport;
 use super::registry::NodeRegistry;
+use crate::blocking_work;
 use crate::limits::MAX_NODE_LIST;
 use crate::node_reports::shared_keys::SharedKeys;
 
@@ -86,9 +86,8 @@ impl NodeReports {
         let responses = self.log.node_reports(&json!(ReportRequest::Reports)).await;
         let nodes = self.local.clone();
         let keys = self.log.state().node_keys.clone();
-        let all =
-            task::spawn_blocking(move || merge(nodes.all(), responses, &keys.replaced())).await;
-        let all = Arc::new(all.expect("merging lists does not panic"));
+        let all = blocking_work::run(move || merge(nodes.all(), responses, &keys.replaced())).await;
+        let all = Arc::new(all);
         *last = Some((started..Instant::now(), Arc::downgrade(&all)));
 
         let retained = all.clone();

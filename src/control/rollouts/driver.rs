@@ -1,16 +1,15 @@
 //! The task that runs the planner while this server is the leader.
 
-use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::mpsc::Receiver;
-use tokio::task::{self, JoinError};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::requests::{PlannerJob, PlannerRequest, PlannerResponse, RETRY_INTERVAL};
 use super::step::{LeaderState, PendingRequests};
 use crate::app::App;
+use crate::blocking_work;
 use crate::changes::ChangeListener;
 use crate::limits::MAX_PLANNER_REQUESTS;
 
@@ -91,14 +90,9 @@ async fn lead(app: &Arc<App>, queue: &mut Receiver<PlannerJob>) {
         }
 
         let worker = app.clone();
-        let planned = task::spawn_blocking(move || (leader.plan(&worker, requests), leader)).await;
         let needs_tick;
-        (needs_tick, leader) = match planned.map_err(JoinError::try_into_panic) {
-            Ok(planned) => planned,
-            Err(Ok(panic)) => resume_unwind(panic),
-            // The runtime is shutting down.
-            Err(Err(_)) => return std::future::pending().await,
-        };
+        (needs_tick, leader) =
+            blocking_work::run(move || (leader.plan(&worker, requests), leader)).await;
         due = needs_tick.then(|| Instant::now() + TICK);
     }
 }
