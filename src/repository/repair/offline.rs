@@ -72,8 +72,10 @@ pub fn isolate_corrupt_files(store: &Store, name: &str) -> Result<Vec<String>, E
         Err(error) => return Err(error.into()),
     };
     // First, or an intact pack would be moved aside with its index, although it may be the only copy.
-    pack_indexes::rebuild_corrupt(name, &path)?;
-    if let Some(known) = store.last_opened(name) {
+    corrupt.extend(pack_indexes::rebuild_corrupt(name, &path)?);
+    if !corrupt.is_empty()
+        && let Some(known) = store.last_opened(name)
+    {
         known.invalidate_handles();
     }
     let found =

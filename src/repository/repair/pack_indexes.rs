@@ -9,78 +9,132 @@ use std::path::Path;
 
 use ecconfigd_base::files::sync_dir;
 use ecconfigd_git::pack_intake::create_incoming_dir;
-use git2::Indexer;
+use git2::{ErrorClass, Indexer};
 use nix::sys::statvfs::statvfs;
 
 use super::corruption::{entries, is_corrupt, move_aside};
 use crate::Error;
 
-/// Rebuilds each corrupt index, or moves it aside if its pack is corrupt too. Handles that are already open keep the
-/// old index. Reads every index, but a pack only if its index is corrupt.
+/// Rebuilds each corrupt index, or moves it aside if its pack cannot be indexed. Returns their paths relative to the
+/// repository. Handles that are already open keep the old index. Reads a pack only if its index is corrupt.
 ///
 /// # Errors
-/// [`Error::DiskFull`] if there is no space for a temporary copy of the pack.
-pub(crate) fn rebuild_corrupt(name: &str, repository: &Path) -> Result<(), Error> {
+/// [`Error::DiskFull`] if there is no space for a temporary copy of the pack. The index then stays for the next attempt.
+pub(crate) fn rebuild_corrupt(name: &str, repository: &Path) -> Result<Vec<String>, Error> {
     let objects = repository.join("objects");
+    let mut corrupt = Vec::new();
     for pack in entries(&objects.join("pack"), |kind| !kind.is_dir())? {
         let index = pack.with_extension("idx");
         let is_pack = pack.extension().is_some_and(|extension| extension == "pack");
         if !is_pack || !is_corrupt(&index)? {
             continue;
         }
-        // Each request retries an unreadable repository, and must not fill the disk again.
         let disk = statvfs(&objects).map_err(io::Error::from)?;
-        if disk.blocks_available() * disk.fragment_size() < 2 * fs::metadata(&pack)?.len() {
-            return Err(Error::DiskFull);
-        }
-        let outcome = if is_corrupt(&pack)? {
-            move_aside(repository, &index)?;
-            "moved aside, because its pack is corrupt too"
-        } else {
-            rebuild(&objects, &pack, &index)?;
-            "rebuilt"
+        let outcome = match rebuild(&objects, &pack, disk.blocks_available() * disk.fragment_size())
+        {
+            Ok(()) => "rebuilt".to_owned(),
+            Err(Error::Corrupt(cause)) => {
+                move_aside(repository, &index)?;
+                format!("moved aside, because its pack is corrupt too ({cause})")
+            }
+            Err(error) => return Err(error),
         };
         tracing::warn!(
             subcluster = name,
             "pack index {} was corrupt and has been {outcome}",
             index.display(),
         );
+        corrupt.push(index.strip_prefix(repository).unwrap_or(&index).display().to_string());
     }
-    Ok(())
+    Ok(corrupt)
 }
 
-fn rebuild(objects: &Path, pack: &Path, index: &Path) -> Result<(), Error> {
+/// Replaces the index of a pack. Fails with [`Error::Corrupt`] if another attempt would fail too.
+fn rebuild(objects: &Path, pack: &Path, free_bytes: u64) -> Result<(), Error> {
+    if is_corrupt(pack)? {
+        return Err(Error::Corrupt("wrong checksum".into()));
+    }
+    // Each request retries an unreadable repository, and must not fill the disk again.
+    if free_bytes < 2 * fs::metadata(pack)?.len() {
+        return Err(Error::DiskFull);
+    }
     let dir = create_incoming_dir(objects)?;
     let verifies_connectivity = false;
     let mut indexer = Indexer::new(None, dir.path(), 0o440, verifies_connectivity)?;
-    io::copy(&mut File::open(pack)?, &mut indexer)?;
-    let rebuilt = dir.path().join(format!("pack-{}.idx", indexer.commit()?));
+    io::copy(&mut File::open(pack)?, &mut indexer)
+        .map_err(|error| error.downcast().map_or_else(Error::from, classify))?;
+    let rebuilt = dir.path().join(format!("pack-{}.idx", indexer.commit().map_err(classify)?));
     File::open(&rebuilt)?.sync_all()?;
-    fs::rename(&rebuilt, index)?;
+    fs::rename(&rebuilt, pack.with_extension("idx"))?;
     Ok(sync_dir(&objects.join("pack"))?)
+}
+
+/// Distinguishes a pack that the indexer rejects from a failure of the host.
+fn classify(error: git2::Error) -> Error {
+    match error.class() {
+        ErrorClass::Indexer | ErrorClass::Odb | ErrorClass::Zlib => {
+            Error::Corrupt(error.message().to_owned())
+        }
+        _ => error.into(),
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::path::PathBuf;
+
+    use sha1::{Digest, Sha1};
+
     use super::*;
     use crate::Store;
     use crate::repair::isolate_corrupt_files;
+
+    /// Creates a repository with one pack, and returns the path of that pack.
+    fn create_pack(repository: &Path) -> PathBuf {
+        let packs = repository.join("objects/pack");
+        let repository = git2::Repository::init_bare(repository).unwrap();
+        let mut builder = repository.packbuilder().unwrap();
+        builder.insert_object(repository.blob(b"content").unwrap(), None).unwrap();
+        builder.write(&packs, 0o640).unwrap();
+        packs.join(format!("pack-{}.pack", builder.name().unwrap().unwrap()))
+    }
 
     #[test]
     fn repair_keeps_an_intact_pack_whose_index_is_corrupt() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::open(dir.path().to_owned(), |_| Ok(Default::default())).unwrap();
-        let repository = git2::Repository::init_bare(dir.path().join("west")).unwrap();
-        let packs = repository.path().join("objects/pack");
-        let mut builder = repository.packbuilder().unwrap();
-        builder.insert_object(repository.blob(b"content").unwrap(), None).unwrap();
-        builder.write(&packs, 0o640).unwrap();
-        let index = packs.join(format!("pack-{}.idx", builder.name().unwrap().unwrap()));
+        let pack = create_pack(&dir.path().join("west"));
+        let index = pack.with_extension("idx");
         let intact = fs::read(&index).unwrap();
         fs::write(&index, "garbage").unwrap();
 
-        isolate_corrupt_files(&store, "west").unwrap();
-        assert!(index.with_extension("pack").exists());
+        let reported = isolate_corrupt_files(&store, "west").unwrap();
+        assert!(reported.iter().any(|name| index.ends_with(name)), "{reported:?}");
+        assert!(pack.exists());
         assert_eq!(fs::read(&index).unwrap(), intact);
+    }
+
+    #[test]
+    fn full_disk_delays_only_a_rebuild_that_can_succeed() {
+        let dir = tempfile::tempdir().unwrap();
+        let pack = create_pack(dir.path());
+        let objects = dir.path().join("objects");
+        assert!(matches!(rebuild(&objects, &pack, 0), Err(Error::DiskFull)));
+        fs::write(&pack, "garbage").unwrap();
+        assert!(matches!(rebuild(&objects, &pack, 0), Err(Error::Corrupt(_))));
+    }
+
+    #[test]
+    fn invalid_pack_with_a_correct_checksum_does_not_block_the_repair() {
+        let dir = tempfile::tempdir().unwrap();
+        let pack = create_pack(dir.path());
+        let index = pack.with_extension("idx");
+        let content = b"this is not a pack";
+        fs::write(&pack, [content, &Sha1::digest(content)[..]].concat()).unwrap();
+        fs::write(&index, "garbage").unwrap();
+
+        rebuild_corrupt("west", dir.path()).unwrap();
+        assert!(pack.exists());
+        assert!(!index.exists());
     }
 }
