@@ -40,7 +40,9 @@ pub use error::Error;
 pub use fetch::FetchResponse;
 pub use incoming::quarantine::add_objects;
 pub use incoming::{Inbox, InlinePack, PackLimits, Quarantine, ReceiveOptions, new_objects};
-pub use objects::changed_paths::{PathBudget, changed_between, changed_paths, entries_between};
+pub use objects::changed_paths::{
+    PathBudget, changed_between, changed_entries, changed_paths, entries_between,
+};
 pub use objects::{Blob, DirEntry, EntryKind, PathContent, ResolvedRevision, is_text, tree_walk};
 pub use refs::snapshot::ref_on_disk;
 pub use refs::{Head, RUNNING, RefValue, Snapshot, ref_names};

@@ -5,15 +5,16 @@ use std::time::Duration;
 
 use ecconfigd_base::message::Label;
 use ecconfigd_base::time::WorkTimer;
+use ecconfigd_git::diff::PatchEntry;
 use ecconfigd_git::object_header::ObjectHeader;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::config::Severity;
 use ecconfigd_policy::access::Actor;
-use ecconfigd_repository::{Error, Subcluster, changed_paths};
+use ecconfigd_repository::{Error, Subcluster, changed_entries, changed_paths};
 use ecconfigd_settings::{RuleSurvey, SETTINGS_NAME, Settings, SettingsProblem};
 use ecconfigd_validation::{FileDiagnostic, MAX_KEY_SEARCH, Report, counted, new_private_key};
-use git2::{ObjectType, Repository};
+use git2::{FileMode, Repository};
 
 use super::Findings;
 use super::rules::{ClusterFacts, paths_of, problems_in, warnings_of};
@@ -68,9 +69,9 @@ impl LiveChange<'_> {
         self.subcluster.name().as_str() == GLOBAL
     }
 
-    /// What precedes the paths of this repository in a working copy.
-    fn path_prefix(&self) -> &'static str {
-        if self.is_global() { "global/" } else { "" }
+    fn working_copy_path(&self, entry: &PatchEntry) -> String {
+        let dir = if self.is_global() { "global/" } else { "" };
+        format!("{dir}{}", String::from_utf8_lossy(&entry.path))
     }
 
     /// Returns the errors in the settings file, if the change breaks it or edits it without fixing it. Other files in
@@ -125,14 +126,15 @@ impl LiveChange<'_> {
         let old = RevisionTree::of(self.repository, self.old)?;
         let new = RevisionTree::of(self.repository, self.new)?;
         let is_global = self.is_global();
-        let paths = changed_paths(self.repository, old.tree, new.tree)?;
-        let edited = self.edited_paths(old, new, &paths)?;
+        // Looking up each path would read its directory again whenever other requests fill libgit2's shared cache.
+        let changed = changed_entries(self.repository, old.tree, new.tree)?;
+        let edited = self.edited_paths(&changed);
         let edited = edited.as_deref();
 
         let (mut findings, reported) = match self.other_half {
             // The other half can break files that this one does not change.
             Some(other) => self.check_half(old, new, other)?,
-            None if paths.is_empty() => Default::default(),
+            None if changed.is_empty() => Default::default(),
             None if is_global => self.check_site(
                 [old, new].map(|global| SiteTrees { own: None, global: Some(global) }),
                 edited,
@@ -141,12 +143,12 @@ impl LiveChange<'_> {
                 self.check_site([old, new].map(|own| SiteTrees { own: Some(own), global }), edited)
             })?,
         };
-        if is_global && !paths.is_empty() {
+        if is_global && !changed.is_empty() {
             self.add_effects_on_subclusters([old, new], edited, &reported, &mut findings);
             // A subcluster that cannot be read must not discard the findings for `global`.
             findings.add(self.check_rules(old, new).unwrap_or_default());
         }
-        findings.add(self.check_private_keys(old, new)?);
+        findings.add(self.check_private_keys(&changed)?);
 
         if findings.has_errors && self.is_exempt()? {
             findings.has_errors = false;
@@ -168,51 +170,32 @@ impl LiveChange<'_> {
         }
     }
 
-    /// The changed `paths` as in a working copy, or `None` if the change adds or removes a file.
-    fn edited_paths(
-        &self,
-        old: RevisionTree<'_>,
-        new: RevisionTree<'_>,
-        paths: &[String],
-    ) -> Result<Option<Vec<String>>, Error> {
-        for tree in [old.tree, new.tree] {
-            let Some(tree) = tree else { return Ok(None) };
-            let tree = self.repository.find_tree(tree)?;
-            let is_file = |path: &String| {
-                tree.get_path(path.as_ref())
-                    .is_ok_and(|entry| entry.kind() == Some(ObjectType::Blob))
-            };
-            if !paths.iter().all(is_file) {
-                return Ok(None);
-            }
-        }
-        let dir = self.path_prefix();
-        Ok(Some(paths.iter().map(|path| format!("{dir}{path}")).collect()))
+    /// The changed paths as in a working copy, or `None` if the change adds or removes a file.
+    fn edited_paths(&self, changed: &[PatchEntry]) -> Option<Vec<String>> {
+        let is_blob = |(_, mode): (Id, u32)| mode != u32::from(FileMode::Commit);
+        let edited_path = |entry: &PatchEntry| {
+            let is_edit = is_blob(entry.old?) && is_blob(entry.new?);
+            is_edit.then(|| self.working_copy_path(entry))
+        };
+        changed.iter().map(edited_path).collect()
     }
 
-    fn check_private_keys(
-        &self,
-        old: RevisionTree<'_>,
-        new: RevisionTree<'_>,
-    ) -> Result<Findings, Error> {
+    fn check_private_keys(&self, changed: &[PatchEntry]) -> Result<Findings, Error> {
         let policy = self.settings.validation.of(self.subcluster.name().as_str());
-        let dir = self.path_prefix();
         let odb = self.repository.odb()?;
-        let tree =
-            |of: RevisionTree<'_>| of.tree.map(|id| self.repository.find_tree(id)).transpose();
-        let before = tree(old)?;
-        let after = tree(new)?;
-        let content = |tree: &Option<git2::Tree<'_>>, path: &str| {
-            let id = tree.as_ref()?.get_path(path.strip_prefix(dir)?.as_ref()).ok()?.id();
-            odb.header(id).ok().filter(|(size, _)| *size <= MAX_KEY_SEARCH)?;
-            Some(self.repository.find_blob(id).ok()?.content().to_owned())
+        let content = |file: Option<(Id, u32)>| {
+            let (id, _mode) = file?;
+            odb.header(id.into()).ok().filter(|(size, _)| *size <= MAX_KEY_SEARCH)?;
+            Some(self.repository.find_blob(id.into()).ok()?.content().to_owned())
         };
-        let paths = changed_paths(self.repository, old.tree, new.tree)?;
-        let found = paths.iter().map(|path| format!("{dir}{path}")).filter_map(|path| {
-            new_private_key(&path, || content(&before, &path), &content(&after, &path)?, policy)
+        let found = changed.iter().filter_map(|entry| {
+            let path = self.working_copy_path(entry);
+            new_private_key(&path, || content(entry.old), &content(entry.new)?, policy)
         });
         let report = Report { diagnostics: found.collect() };
-        Ok(Findings::with_content(&report, &|path| content(&after, path)))
+        Ok(Findings::with_content(&report, &|path| {
+            content(changed.iter().find(|entry| self.working_copy_path(entry) == path)?.new)
+        }))
     }
 
     /// Validates a change to a subcluster together with `global`, or to `global` by itself, under the previous settings.

@@ -46,7 +46,10 @@ pub fn changed_paths(
 }
 
 /// Like [`changed_paths`], with the exact paths, blobs and modes.
-fn changed_entries(
+///
+/// # Errors
+/// If an object cannot be read, or the paths exceed a [`PathBudget`].
+pub fn changed_entries(
     repository: &Repository,
     old: Option<Oid>,
     new: Option<Oid>,
