@@ -4,11 +4,19 @@ use std::fs;
 
 use crate::fixture::{Options, Server, eventually, succeeds};
 
+/// While this file exists, a torn copy of the repository does not fall back to an older revision.
+const REPAIR_MARKER: &str = "ecconfigd-damaged/repair-unfinished";
+
 enum Lost {
     Ref,
     Pack,
     /// A pack that replaying the log does not rewrite.
     OtherPack,
+}
+
+fn count_checkpoints(server: &Server, branch: &str) -> usize {
+    let wal = fs::read(server.state("cluster/journal-1")).unwrap();
+    String::from_utf8_lossy(&wal).matches(&format!("default/refs/heads/{branch}")).count()
 }
 
 /// Returns false if a checkpoint happened before the kill, in which case nothing can be lost.
@@ -24,18 +32,15 @@ fn simulate_power_loss(branch: &str, lost: &[Lost]) -> bool {
     push(&server, "before");
     server = server.restart();
     let repository = server.repository("default");
-    let wal = server.state("cluster/journal-1");
     let packs = || {
         fs::read_dir(repository.join("objects/pack")).unwrap().map(|entry| entry.unwrap().path())
     };
-    let row = format!("default/refs/heads/{branch}");
-    let checkpoints = || String::from_utf8_lossy(&fs::read(&wal).unwrap()).matches(&row).count();
     let packs_before = Vec::from_iter(packs());
-    let checkpoints_before = checkpoints();
+    let checkpoints_before = count_checkpoints(&server, branch);
     assert!(checkpoints_before > 0);
     let commit = push(&server, "after");
     server.kill();
-    if checkpoints() > checkpoints_before {
+    if count_checkpoints(&server, branch) > checkpoints_before {
         return false;
     }
     let other_pack = ["pack", "idx"]
@@ -55,6 +60,7 @@ fn simulate_power_loss(branch: &str, lost: &[Lost]) -> bool {
     assert_eq!(server.bare("default", &["rev-parse", branch]).trim(), commit);
     push(&server, "later");
     assert!(other_pack.iter().all(|file| !file.exists()));
+    assert!(!repository.join(REPAIR_MARKER).exists());
     server.fsck("default");
     true
 }
@@ -76,4 +82,57 @@ fn commit_with_an_empty_ref_and_pack_is_replayed() {
 #[test]
 fn empty_pack_that_is_not_replayed_is_moved_aside() {
     assert!((0..20).any(|_| simulate_power_loss("boot", &[Lost::OtherPack])));
+}
+
+/// Returns false if a checkpoint happened before the kill, in which case no replay starts a repair.
+fn restart_after_a_failed_repair() -> bool {
+    let mut server = Server::start();
+    let repository = server.repository("default");
+    let packs = || {
+        fs::read_dir(repository.join("objects/pack")).unwrap().map(|entry| entry.unwrap().path())
+    };
+    let older = Vec::from_iter(packs());
+    server.git().clone_of("default").push_file("default/a.conf", "before\n");
+    let pack = packs().find(|file| !older.contains(file)).unwrap().with_extension("pack");
+    server = server.restart();
+    let checkpoints_before = count_checkpoints(&server, "boot");
+    let commit = server.git().clone_of("default").push_file("default/a.conf", "after\n");
+    server.kill();
+    if count_checkpoints(&server, "boot") > checkpoints_before {
+        return false;
+    }
+    let intact = fs::read(&pack).unwrap();
+    let index = fs::read(pack.with_extension("idx")).unwrap();
+    fs::remove_file(&pack).unwrap();
+    fs::write(&pack, &intact[..intact.len() - 1]).unwrap();
+    let unsynced =
+        packs().filter(|file| !older.contains(file) && file.file_stem() != pack.file_stem());
+    for newest in Vec::from_iter(unsynced) {
+        fs::remove_file(&newest).unwrap();
+        fs::write(newest, "").unwrap();
+    }
+
+    let mut server = server.start_again(Options::default());
+    eventually("the repair fails", || server.log().contains("cannot fetch the missing objects"));
+    server.kill();
+    let mut server = server.start_again(Options::default());
+    assert!(!server.log().contains("reset refs/heads/boot"), "{}", server.log());
+    assert_eq!(server.curl("/config/default/boot/").send().status, 503);
+    eventually("the error names the marker", || server.log().contains(REPAIR_MARKER));
+
+    // As the error advises.
+    server.kill();
+    fs::write(&pack, intact).unwrap();
+    fs::write(pack.with_extension("idx"), index).unwrap();
+    let server = server.start_again(Options::default());
+    let file = "/config/default/boot/default/a.conf";
+    eventually("the commit is served again", || server.curl(file).send().text() == "after\n");
+    assert_eq!(server.bare("default", &["rev-parse", "boot"]).trim(), commit);
+    assert!(!repository.join(REPAIR_MARKER).exists());
+    true
+}
+
+#[test]
+fn references_are_not_reset_after_a_corrupt_pack_was_moved_aside() {
+    assert!((0..20).any(|_| restart_after_a_failed_repair()));
 }

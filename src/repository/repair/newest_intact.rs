@@ -7,6 +7,7 @@ use ecconfigd_base::events;
 use ecconfigd_git::object_header::ObjectHeader;
 use git2::{ErrorCode, Oid, Repository};
 
+use super::corruption;
 use crate::objects::pack_list;
 use crate::objects::reachable::{self, BlobCheck};
 use crate::refs::revisions::Revisions;
@@ -27,13 +28,26 @@ pub(crate) struct RestoredRef {
 }
 
 /// Resets each ref whose objects are missing to its newest intact value, if one is known. Does nothing if a pack is
-/// corrupt or unreadable, because its objects may still be recoverable.
+/// corrupt or a repair is unfinished, because the objects may still be recoverable.
 pub(crate) fn restore_dangling_refs(
     subcluster: &Subcluster,
     repository: &Repository,
 ) -> Result<Vec<RestoredRef>, Error> {
     let dangling = dangling_refs(subcluster, repository)?;
-    if dangling.is_empty() || !pack_list::are_all_intact(&subcluster.objects())? {
+    if dangling.is_empty() {
+        // An administrator or a snapshot may have supplied what a repair could not.
+        corruption::mark_repair_finished(subcluster.path());
+        return Ok(Vec::new());
+    }
+    let marker = corruption::unfinished_marker(subcluster.path());
+    let is_repair_unfinished = marker.try_exists()?;
+    if is_repair_unfinished && dangling.iter().any(|(name, _)| name == BOOT) {
+        return Err(Error::Corrupt(format!(
+            "its latest revisions were in corrupt files; if you cannot restore them, delete {} to discard them",
+            marker.display(),
+        )));
+    }
+    if is_repair_unfinished || !pack_list::are_all_intact(&subcluster.objects())? {
         return Ok(Vec::new());
     }
     let mut all = Vec::new();

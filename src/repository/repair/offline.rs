@@ -121,6 +121,7 @@ pub fn bring_online(
         overrides::write(&path, overrides)?;
         set_refs(&libgit2::open(&path)?, refs)?
     };
+    corruption::mark_repair_finished(&path);
     if let Some(known) = &known {
         // These refs were reset at startup because their objects were missing.
         let restored_refs = known.take_restored_refs();
