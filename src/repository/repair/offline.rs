@@ -72,12 +72,13 @@ pub fn isolate_corrupt_files(store: &Store, name: &str) -> Result<Vec<String>, E
         Err(error) => return Err(error.into()),
     };
     // First, or an intact pack would be moved aside with its index, although it may be the only copy.
-    corrupt.extend(pack_indexes::rebuild_corrupt(name, &path)?);
-    if !corrupt.is_empty()
-        && let Some(known) = store.last_opened(name)
-    {
+    let rebuilt = pack_indexes::rebuild_corrupt(name, &path);
+    // Even a rebuild that failed may have replaced some of the indexes.
+    let is_unchanged = corrupt.is_empty() && rebuilt.as_ref().is_ok_and(Vec::is_empty);
+    if !is_unchanged && let Some(known) = store.last_opened(name) {
         known.invalidate_handles();
     }
+    corrupt.extend(rebuilt?);
     let found =
         [corruption::files(&path, store.parse_overrides)?, corruption::objects(&path)?].concat();
     corrupt.extend(corruption::move_all_aside(&path, &found)?);
