@@ -125,6 +125,13 @@ pub(crate) fn are_all_intact(objects: &Path) -> io::Result<bool> {
     Ok(true)
 }
 
+/// Whether a pack ends with the checksum in its file name. It does not if it is truncated or unreadable.
+pub(crate) fn is_named_after_checksum(path: &Path) -> bool {
+    let pack = PackFile { stem: path.with_extension(""), objects: 0 };
+    let Ok(checksum) = pack.read_checksum("pack", HASH) else { return false };
+    git2::Oid::from_bytes(&checksum).is_ok_and(|id| pack.stem.ends_with(format!("pack-{id}")))
+}
+
 /// Chooses the packs to combine, like `git repack --geometric=2`. Each remaining pack has at least twice as many
 /// objects as the smaller ones combined, so an object is rewritten only when its pack doubles.
 pub(super) fn choose(mut packs: Vec<PackFile>) -> Vec<PackFile> {

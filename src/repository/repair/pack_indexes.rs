@@ -14,6 +14,7 @@ use nix::sys::statvfs::statvfs;
 
 use super::corruption::{entries, is_corrupt, move_aside};
 use crate::Error;
+use crate::objects::pack_list;
 
 /// Rebuilds each corrupt index, or moves it aside if its pack cannot be indexed. Returns their paths relative to the
 /// repository. Handles that are already open keep the old index. Reads a pack only if its index is corrupt.
@@ -51,11 +52,12 @@ pub(crate) fn rebuild_corrupt(name: &str, repository: &Path) -> Result<Vec<Strin
 
 /// Replaces the index of a pack. Fails with [`Error::Corrupt`] if another attempt would fail too.
 fn rebuild(objects: &Path, pack: &Path, free_bytes: u64) -> Result<(), Error> {
-    if is_corrupt(pack)? {
+    // Each request retries an unreadable repository, and must neither fill the disk again nor read the entire pack.
+    let has_space = free_bytes >= 2 * fs::metadata(pack)?.len();
+    if (has_space || !pack_list::is_named_after_checksum(pack)) && is_corrupt(pack)? {
         return Err(Error::Corrupt("wrong checksum".into()));
     }
-    // Each request retries an unreadable repository, and must not fill the disk again.
-    if free_bytes < 2 * fs::metadata(pack)?.len() {
+    if !has_space {
         return Err(Error::DiskFull);
     }
     let dir = create_incoming_dir(objects)?;
@@ -122,6 +124,18 @@ mod tests {
         assert!(matches!(rebuild(&objects, &pack, 0), Err(Error::DiskFull)));
         fs::write(&pack, "garbage").unwrap();
         assert!(matches!(rebuild(&objects, &pack, 0), Err(Error::Corrupt(_))));
+    }
+
+    #[test]
+    fn complete_pack_is_not_verified_while_the_disk_is_full() {
+        let dir = tempfile::tempdir().unwrap();
+        let pack = create_pack(dir.path());
+        let objects = dir.path().join("objects");
+        let mut content = fs::read(&pack).unwrap();
+        content[16] ^= 1;
+        fs::write(&pack, content).unwrap();
+        assert!(matches!(rebuild(&objects, &pack, 0), Err(Error::DiskFull)));
+        assert!(matches!(rebuild(&objects, &pack, u64::MAX), Err(Error::Corrupt(_))));
     }
 
     #[test]
