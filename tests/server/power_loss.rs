@@ -118,7 +118,7 @@ fn restart_after_a_failed_repair() -> bool {
     let mut server = server.start_again(Options::default());
     assert!(!server.log().contains("reset refs/heads/boot"), "{}", server.log());
     assert_eq!(server.curl("/config/default/boot/").send().status, 503);
-    eventually("the error names the marker", || server.log().contains(REPAIR_MARKER));
+    eventually("the error names the cause", || server.log().contains("were in corrupt files"));
 
     // As the error advises.
     server.kill();

@@ -16,7 +16,7 @@ use crate::updates::{intent_record, overrides};
 use crate::{BOOT, ParseOverrides};
 
 /// The directory in the repository that corrupt files are moved to. A newer file replaces one with the same name.
-const CORRUPT_DIR: &str = "ecconfigd-damaged";
+pub(super) const CORRUPT_DIR: &str = "ecconfigd-damaged";
 /// Maximum size of a loose ref, in bytes.
 const MAX_REF_FILE: u64 = 4096;
 /// The length of the trailing checksum of a pack, an index or a related file, in bytes.

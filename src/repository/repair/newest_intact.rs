@@ -43,8 +43,8 @@ pub(crate) fn restore_dangling_refs(
     let is_repair_unfinished = marker.try_exists()?;
     if is_repair_unfinished && dangling.iter().any(|(name, _)| name == BOOT) {
         return Err(Error::Corrupt(format!(
-            "its latest revisions were in corrupt files; if you cannot restore them, delete {} to discard them",
-            marker.display(),
+            "its latest revisions were in corrupt files, which have been moved to {}",
+            subcluster.path().join(corruption::CORRUPT_DIR).display(),
         )));
     }
     if is_repair_unfinished || !pack_list::are_all_intact(&subcluster.objects())? {
