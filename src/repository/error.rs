@@ -122,6 +122,14 @@ impl Error {
         let is_storage_error = matches!(self, DiskFull | DiskReadOnly | Git(_) | Io(_) | Locked(_));
         is_storage_error || matches!(self, Unreadable { .. } | Subversion)
     }
+
+    /// Whether the cause is a full or read-only disk, which no repair can fix.
+    pub fn is_disk_unwritable(&self) -> bool {
+        match self {
+            Self::Unreadable { source, .. } => source.is_disk_unwritable(),
+            _ => matches!(self, Self::DiskFull | Self::DiskReadOnly),
+        }
+    }
 }
 
 impl From<git2::Error> for Error {

@@ -158,6 +158,32 @@ fn a_server_recovers_from_a_crash_on_a_full_disk() {
     });
 }
 
+#[test]
+fn replay_waits_for_the_space_to_rebuild_a_pack_index() {
+    with_small_disk(|mut server| {
+        let repository = server.repository("default");
+        let clone = server.git().clone_of("default");
+        let parent = clone.push_file("large.bin", noise(2 << 20));
+        server.stop();
+        let environment = vec![("ECCONFIGD_TEST_CHECKPOINT_DELAY_MS".into(), "60000".into())];
+        let mut server = server.start_again(Options { environment, ..Options::default() });
+        server.git().clone_of("default").push_file("notes.txt", "acknowledged\n");
+        server.kill();
+        // After a power loss, only the log has the commit.
+        fs::write(repository.join("refs/heads/boot"), parent).unwrap();
+        for entry in fs::read_dir(repository.join("objects/pack")).unwrap() {
+            fs::write(entry.unwrap().path().with_extension("idx"), "").unwrap();
+        }
+        fill(&server, 1024 * KB);
+
+        let server = server.start_again(Options::default());
+        eventually("the replay waits", || server.log().contains("cannot apply a committed change"));
+        free_space(&server);
+        let read = || server.curl("/config/default/boot/notes.txt").send().text();
+        eventually("the commit is served", || read() == "acknowledged\n");
+    });
+}
+
 /// If the disk filled up during such a replay, the server would keep serving an old revision.
 #[test]
 fn replay_does_not_rewind_a_new_subcluster() {

@@ -120,8 +120,16 @@ fn restart_after_a_failed_repair() -> bool {
     assert_eq!(server.curl("/config/default/boot/").send().status, 503);
     eventually("the error names the cause", || server.log().contains("were in corrupt files"));
 
+    // The first attempt to restore the pack leaves it unreadable. Permissions would not stop root.
+    server.kill();
+    std::os::unix::fs::symlink(&pack, &pack).unwrap();
+    let mut server = server.start_again(Options::default());
+    eventually("the repair fails again", || server.log().contains("symbolic links"));
+    assert!(!server.log().contains("cannot replay"), "{}", server.log());
+
     // As the error advises.
     server.kill();
+    fs::remove_file(&pack).unwrap();
     fs::write(&pack, intact).unwrap();
     fs::write(pack.with_extension("idx"), index).unwrap();
     let server = server.start_again(Options::default());

@@ -65,6 +65,14 @@ impl StateMachine {
         Ok(())
     }
 
+    /// Whether a server without other members should give up after a repair failed with `damage`. It waits for disk
+    /// space and for the objects that it has moved aside, because the log may have the only copy of a commit.
+    pub(crate) async fn is_beyond_repair(&self, name: &str, damage: &Error) -> bool {
+        // Waiting loses nothing, so it is also the answer if the repository cannot be inspected.
+        let is_unfinished = self.blocking(name, repair::is_unfinished).await.unwrap_or(true);
+        damage.is_broken() && !damage.is_disk_unwritable() && !is_unfinished
+    }
+
     /// The references of a subcluster in the replicated state.
     pub fn refs_of(&self, name: &str) -> Vec<Ref> {
         self.state.current().refs_of(name).into_iter().flatten().collect()

@@ -219,7 +219,10 @@ impl StateMachine {
                     // The first repair may well have fixed it, so retry before logging an error.
                     Ok(()) if repairs.is_first() => continue,
                     Ok(()) => {}
-                    Err(damage) if self.is_only_member() && damage.is_broken() => {
+                    Err(damage)
+                        if self.is_only_member()
+                            && self.is_beyond_repair(&change.subcluster, &damage).await =>
+                    {
                         self.abandon_repository(&change.subcluster, &damage);
                         break Err(CommandResult::Failed);
                     }
@@ -270,7 +273,7 @@ impl StateMachine {
             self.pending.resolve(attempt.nonce, Err(error.into()));
             return WorkOutcome::Abandoned(CommandResult::Failed);
         }
-        let is_disk_unwritable = matches!(error, Error::DiskFull | Error::DiskReadOnly);
+        let is_disk_unwritable = error.is_disk_unwritable();
         WorkOutcome::Failed { cause: text_with_cause(&error), is_disk_unwritable }
     }
 

@@ -15,7 +15,7 @@ mod suspected_corruption;
 pub use check::check;
 pub use offline::{
     RepairedRefs, bring_online, find_missing_history, import_pack_offline, is_intact,
-    isolate_corrupt_files, take_offline,
+    is_unfinished, isolate_corrupt_files, take_offline,
 };
 pub use repository_files::{FileKind, RepositoryFiles, RepositoryState, file_kind, pack_ids};
 pub use restore::{Ref, has_objects_for, haves_and_missing, import_pack, replace, restore};

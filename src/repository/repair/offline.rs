@@ -86,6 +86,12 @@ pub fn isolate_corrupt_files(store: &Store, name: &str) -> Result<Vec<String>, E
     Ok(corrupt)
 }
 
+/// Whether a repair has moved objects aside that have not been restored yet.
+pub fn is_unfinished(store: &Store, name: &str) -> Result<bool, Error> {
+    let path = path_of(store, name)?;
+    Ok(path.is_dir() && corruption::unfinished_marker(&path).try_exists()?)
+}
+
 /// Walks the entire history of these refs and describes the first missing object, if any.
 pub fn find_missing_history(
     store: &Store,
