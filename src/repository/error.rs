@@ -137,6 +137,7 @@ impl From<git2::Error> for Error {
         // Compares text: libgit2 keeps errno only as its strerror(3) text.
         match error.message() {
             text if text.contains("No space left on device") => Self::DiskFull,
+            text if text.contains("Disk quota exceeded") => Self::DiskFull,
             text if text.contains("Read-only file system") => Self::DiskReadOnly,
             _ => Self::Git(error),
         }
@@ -149,6 +150,23 @@ impl From<io::Error> for Error {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Self::DiskFull,
             io::ErrorKind::ReadOnlyFilesystem => Self::DiskReadOnly,
             _ => Self::Io(error),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use nix::libc::{EDQUOT, ENOSPC, EROFS};
+
+    use super::*;
+
+    #[test]
+    fn unwritable_disk_is_recognized_in_system_and_libgit2_errors() {
+        for code in [ENOSPC, EDQUOT, EROFS] {
+            let system = io::Error::from_raw_os_error(code);
+            let libgit2 = git2::Error::from_str(&format!("failed to write: {system}"));
+            assert!(Error::from(system).is_disk_unwritable(), "{code}");
+            assert!(Error::from(libgit2).is_disk_unwritable(), "{code}");
         }
     }
 }
