@@ -307,7 +307,11 @@ fn deferred_without_stop(draft: &Draft<'_>) -> Vec<String> {
 /// files have their stable content again.
 fn is_undone(log: &dyn ChangeLog, holder: &str, track: &Track, stop: &Stop) -> bool {
     let newest = track.newest.id();
-    let base = ReleaseId { own: track.stable.own.commit, global: stop.details.base.global.commit };
+    // The stable revision can move past the stopped one while the stop lasts, once the subcluster's half is undone.
+    // Only the origin's base is recorded.
+    let is_origin = holder == stop.details.subcluster;
+    let own_base = if is_origin { stop.details.base.own.commit } else { track.stable.own.commit };
+    let base = ReleaseId { own: own_base, global: stop.details.base.global.commit };
     let stopped = ReleaseId { own: stop.own, global: stop.details.release.global.commit };
 
     // A revert counts for nothing if the same files were committed again before the planner saw it.

@@ -57,6 +57,17 @@ fn stop_lasts_until_each_of_its_changes_is_undone() {
 }
 
 #[test]
+fn stop_remembers_a_revert_that_has_become_stable() {
+    let mut fleet = Fleet::new();
+    fleet.change(EAST, 0).control(EAST, Pause).change(GLOBAL, 2).wait(LATER).control(EAST, Abort);
+    fleet.then(Step::Commit(CommitSpec::new(EAST, Edit::Revert(1)))).wait(LATER);
+    fleet.change(EAST, 1).expect(EAST, Stopped, &[(3, 1); 2]);
+
+    fleet.then(Step::Commit(CommitSpec::new(GLOBAL, Edit::Undo(1))));
+    fleet.expect(EAST, Paused, &[(3, 1); 2]);
+}
+
+#[test]
 fn undoing_one_half_does_not_release_the_other() {
     for (undone, origin) in [(EAST, EAST), (GLOBAL, EAST), (EAST, WEST), (GLOBAL, WEST)] {
         let mut fleet = Fleet::new();
