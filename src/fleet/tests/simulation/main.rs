@@ -381,6 +381,13 @@ fn mail_server_that_an_earlier_candidate_has_killed_still_counts_as_failed() {
     explore(76_651_963_748..76_651_963_749, Scenario::draw);
 }
 
+/// A local edit makes the revert fail, and the release that the node has kept is then retried.
+#[test]
+fn failed_revert_is_resolved_once_the_kept_release_is_assigned_again() {
+    let seed = 612_727_003_343_115;
+    explore(seed..seed + 1, Scenario::draw);
+}
+
 #[test]
 #[ignore = "takes minutes in an optimized build; run `.ci/extended simulation`"]
 fn rules_hold_in_many_scenarios() {

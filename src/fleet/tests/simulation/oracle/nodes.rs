@@ -356,6 +356,13 @@ impl Oracle {
             if record.healthy_with.last() != Some(&loaded) {
                 record.healthy_with.push(loaded);
             }
+            // A newer release resolves a failure without an installation if the node runs it already.
+            let assigned = record.assigned.as_ref().map(|(assignment, _)| assignment.release.id());
+            if assigned == Some(loaded) {
+                record.unresolved.take_if(|failed| {
+                    history.is_newer(loaded, *failed) && !history.is_newer(*failed, loaded)
+                });
+            }
             return;
         }
         record.suspect_at = self.now;
