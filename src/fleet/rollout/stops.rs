@@ -102,7 +102,8 @@ fn late_revision(draft: &Draft<'_>, name: &str) -> Option<u64> {
     let stable = track.stable.global;
     let is_late =
         name != GLOBAL && proven.revision > stable.revision && proven.content != stable.content;
-    is_late.then_some(proven.revision)
+    // An undo is proven at once, and can be newer than the candidate.
+    is_late.then_some(proven.revision.min(rollout.candidate.global.revision))
 }
 
 /// Pauses the subclusters that have yet to get a proven `revision` of `global` that has stopped in `origin`. No stop

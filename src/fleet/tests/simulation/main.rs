@@ -389,6 +389,12 @@ fn failed_revert_is_resolved_once_the_kept_release_is_assigned_again() {
 }
 
 #[test]
+fn late_stop_does_not_pause_a_subcluster_that_is_past_the_stopped_revision() {
+    let seed = 9_399_572_713_959;
+    explore(seed..seed + 1, Scenario::draw);
+}
+
+#[test]
 #[ignore = "takes minutes in an optimized build; run `.ci/extended simulation`"]
 fn rules_hold_in_many_scenarios() {
     let count = number_from("ECCONFIGD_SIMULATION_SCENARIOS");
