@@ -394,6 +394,13 @@ fn late_stop_does_not_pause_a_subcluster_that_is_past_the_stopped_revision() {
     explore(seed..seed + 1, Scenario::draw);
 }
 
+/// The node crashes during a revert, and a local edit makes it unhealthy when it returns to the retried candidate.
+#[test]
+fn trial_does_not_count_after_a_boot_with_other_files() {
+    let seed = 9_399_572_668_936;
+    explore(seed..seed + 1, Scenario::draw);
+}
+
 #[test]
 #[ignore = "takes minutes in an optimized build; run `.ci/extended simulation`"]
 fn rules_hold_in_many_scenarios() {

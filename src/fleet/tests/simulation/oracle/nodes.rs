@@ -211,6 +211,7 @@ impl Oracle {
         let record = &mut self.nodes[node.index];
         (record.has_booted, record.is_on_trial, record.restarted_with) = (true, false, 0);
         record.harmful = None;
+        record.tried.take_if(|tried| *tried != node.mail_server.loaded);
     }
 
     pub fn on_local_commit(&mut self, node: &Node, view: &View) {
