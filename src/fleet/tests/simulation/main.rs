@@ -402,6 +402,12 @@ fn trial_does_not_count_after_a_boot_with_other_files() {
 }
 
 #[test]
+fn mail_server_that_the_stable_release_has_killed_does_not_stop_its_fix() {
+    let seed = 854_290_437_583_800;
+    explore(seed..seed + 1, Scenario::draw);
+}
+
+#[test]
 #[ignore = "takes minutes in an optimized build; run `.ci/extended simulation`"]
 fn rules_hold_in_many_scenarios() {
     let count = number_from("ECCONFIGD_SIMULATION_SCENARIOS");
