@@ -408,6 +408,12 @@ fn mail_server_that_the_stable_release_has_killed_does_not_stop_its_fix() {
 }
 
 #[test]
+fn node_that_boots_with_its_own_bad_commit_may_leave_the_candidate() {
+    let seed = 713_746_512_099_441;
+    explore(seed..seed + 1, Scenario::draw);
+}
+
+#[test]
 #[ignore = "takes minutes in an optimized build; run `.ci/extended simulation`"]
 fn rules_hold_in_many_scenarios() {
     let count = number_from("ECCONFIGD_SIMULATION_SCENARIOS");

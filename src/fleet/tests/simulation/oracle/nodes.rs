@@ -78,6 +78,8 @@ pub(super) struct NodeFacts {
     pub(super) committed: Vec<ReleaseId>,
     /// Whether the mail server has read its files by itself since the last reload.
     has_booted: bool,
+    /// Whether those were not the files of `tried`.
+    has_booted_with_other_files: bool,
     /// The changes that the agent has restarted the mail server with.
     restarted_with: ChangeSet,
     /// The release that has passed its trial, as long as the mail server runs it.
@@ -121,6 +123,7 @@ impl NodeFacts {
             granted: Vec::new(),
             committed: Vec::new(),
             has_booted: false,
+            has_booted_with_other_files: false,
             restarted_with: 0,
             tried: None,
             failed: Vec::new(),
@@ -211,7 +214,7 @@ impl Oracle {
         let record = &mut self.nodes[node.index];
         (record.has_booted, record.is_on_trial, record.restarted_with) = (true, false, 0);
         record.harmful = None;
-        record.tried.take_if(|tried| *tried != node.mail_server.loaded);
+        record.has_booted_with_other_files |= record.tried != Some(node.mail_server.loaded);
     }
 
     pub fn on_local_commit(&mut self, node: &Node, view: &View) {
@@ -313,7 +316,8 @@ impl Oracle {
         let is_way_back = is_way_back
             || !load.is_trial && has_worked && record.struggles.iter().any(has_failed_to_start);
         (record.has_booted, record.is_on_trial) = (false, load.is_trial);
-        record.tried.take_if(|tried| load.is_trial || *tried != release);
+        let has_run_other_files = std::mem::take(&mut record.has_booted_with_other_files);
+        record.tried.take_if(|tried| load.is_trial || has_run_other_files || *tried != release);
         if load.is_restart {
             record.restarted_with = node.mail_server.started_with;
             self.count("restarts");
