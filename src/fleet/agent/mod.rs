@@ -271,7 +271,7 @@ impl AgentRun {
     }
 
     /// Makes the release that the node was told to leave its way back, if its last stable files have just `failed` to
-    /// start. Nothing else keeps the mail flowing then.
+    /// start, or if it has none. Nothing else keeps the mail flowing then.
     fn keep_candidate_if_last_resort(
         &self,
         memory: &mut AgentMemory,
@@ -284,7 +284,7 @@ impl AgentRun {
             |stable| stable == failed || has_restarted && files.has_same_files(stable, failed);
         if memory.withdrawn == current
             && memory.installed == current
-            && memory.last_stable.is_some_and(is_ruled_out)
+            && memory.last_stable.is_none_or(is_ruled_out)
         {
             memory.last_stable = memory.withdrawn.take();
             memory.last_resort = current;

@@ -413,6 +413,13 @@ fn node_that_boots_with_its_own_bad_commit_may_leave_the_candidate() {
     explore(seed..seed + 1, Scenario::draw);
 }
 
+/// A restore has taken away the node's last stable release, and a crash has kept it from reaching another.
+#[test]
+fn node_without_a_stable_release_reloads_its_previous_files_after_a_failed_trial() {
+    let seed = 713_746_512_093_950;
+    explore(seed..seed + 1, Scenario::draw);
+}
+
 #[test]
 #[ignore = "takes minutes in an optimized build; run `.ci/extended simulation`"]
 fn rules_hold_in_many_scenarios() {
