@@ -362,6 +362,13 @@ impl AgentRun {
         !self.is_usable(memory, current) || self.would_reload_unchecked(memory, current)
     }
 
+    /// Whether the node has to leave the checked-out files, and knows no release to change to.
+    pub(super) fn has_nowhere_to_go(&self, memory: &AgentMemory, files: &impl NodeFiles) -> bool {
+        let current = files.current();
+        let (target, _) = self.target(memory, files);
+        target == current && self.must_leave(memory, current)
+    }
+
     /// Whether a pending reload would load checked-out files that the agent has not installed.
     fn would_reload_unchecked(&self, memory: &AgentMemory, current: ReleaseId) -> bool {
         self.request.has_mail_server && memory.reload_pending && memory.installed != Some(current)

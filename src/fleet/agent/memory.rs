@@ -34,7 +34,7 @@ pub struct AgentMemory {
     pub awaits_mail_server: bool,
     /// The last release that was installed while it was stable.
     pub last_stable: Option<ReleaseId>,
-    /// A stopped or undone release that serves as `last_stable`, because the stable files no longer start.
+    /// A release that serves as `last_stable` although it is not stable, because the node has no other way back.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_resort: Option<ReleaseId>,
     /// Whether the mail server may be running other files than the checked-out ones, and has to reload.

@@ -251,13 +251,13 @@ impl AgentRun {
                 self.record_installation(memory, before, files, release, is_trial);
             }
             ActionResult::Failed => {
-                self.keep_candidate_if_last_resort(memory, files, release);
                 self.record_mail_server_failure(memory, release);
                 // The trial has changed the mail server's state, so what this run knew about it is out of date.
                 self.measures.clear();
                 memory.health = NodeHealth::Unknown;
                 self.is_healthy = None;
                 self.has_reload_failed = false;
+                self.keep_installed_if_last_resort(memory, files, release);
             }
             ActionResult::Rejected => {
                 self.record_failure(memory, release);
@@ -270,27 +270,33 @@ impl AgentRun {
         }
     }
 
-    /// Makes the release that the node was told to leave its way back, if its last stable files have just `failed` to
-    /// start, or if it has none. Nothing else keeps the mail flowing then.
-    fn keep_candidate_if_last_resort(
+    /// Makes the installed release the way back if the node has no other, now that the trial of `failed` is recorded.
+    /// That release may have been stopped, or may have failed earlier. But the mail server was healthy before the
+    /// trial, and would otherwise keep the failed files.
+    fn keep_installed_if_last_resort(
         &self,
         memory: &mut AgentMemory,
         files: &impl NodeFiles,
         failed: ReleaseId,
     ) {
-        let current = Some(files.current());
+        let Some(installed) = memory.installed else { return };
+        let current = files.current();
         let has_restarted = self.request.can_restart && memory.may_have_restarted;
         let is_ruled_out =
             |stable| stable == failed || has_restarted && files.has_same_files(stable, failed);
-        if memory.withdrawn == current
-            && memory.installed == current
-            && memory.last_stable.is_none_or(is_ruled_out)
-        {
-            memory.last_stable = memory.withdrawn.take();
-            memory.last_resort = current;
-        } else if memory.last_stable == current && memory.restores_options(files, failed) {
+        // If a newer candidate is assigned, the node could go on to it, but only without a trial.
+        let has_revert_failed = installed == current
+            && memory.withdrawn == Some(current)
+            && memory.last_stable.is_some_and(is_ruled_out);
+
+        if has_revert_failed || self.has_nowhere_to_go(memory, files) {
+            memory.clear_failures_of(installed);
+            memory.withdrawn.take_if(|withdrawn| *withdrawn == installed);
+            memory.last_stable = Some(installed);
+            memory.last_resort = Some(installed);
+        } else if memory.last_stable == Some(current) && memory.restores_options(files, failed) {
             // The undone release had become stable, so it is the way back already.
-            memory.last_resort = current;
+            memory.last_resort = Some(current);
         }
     }
 
@@ -828,6 +834,51 @@ mod tests {
     }
 
     #[test]
+    fn failed_trial_returns_to_the_installed_release_if_nothing_else_is_usable() {
+        let installed = release(2);
+        let local_commit = release(3);
+        let assigned = release(4);
+        let failure =
+            |release: Release| FailedRelease { release: release.id(), attempt: 0, generation: 1 };
+        let without_stable = AgentMemory { installed: Some(installed.id()), ..Default::default() };
+        let with_failed_stable = AgentMemory {
+            last_stable: Some(release(1).id()),
+            failures: vec![failure(release(1))],
+            ..without_stable.clone()
+        };
+        let reload = AgentAction::Reload { may_restart: false };
+        let revert =
+            AgentAction::Install { release: installed.id(), is_trial: false, may_restart: false };
+
+        for base in [without_stable, with_failed_stable] {
+            let stopped =
+                |release: Release| AgentMemory { withdrawn: Some(release.id()), ..base.clone() };
+            let mut failed_earlier = base.clone();
+            failed_earlier.failures.push(failure(installed));
+            let cases = [
+                (stopped(installed), installed, reload),
+                (stopped(local_commit), local_commit, revert),
+                (base.clone(), local_commit, revert),
+                (failed_earlier, installed, reload),
+            ];
+            for (mut memory, current, expected) in cases {
+                let assignment =
+                    Assignment { kind: AssignmentKind::Newest, ..assignment_of(assigned) };
+                let trial = AgentAction::Install {
+                    release: assigned.id(),
+                    is_trial: true,
+                    may_restart: false,
+                };
+                let steps = [HEALTHY, (trial, ActionResult::Failed)];
+
+                assert_eq!(update(&mut memory, current, assignment, &steps), expected);
+                let report = memory.report(current.id(), true, UpdateMethod::Timer);
+                assert_eq!(report.failed, Some(failure(assigned)));
+            }
+        }
+    }
+
+    #[test]
     fn undo_to_older_files_gets_a_trial_on_a_node_that_runs_a_candidate() {
         let candidate = release(11);
         let undo = release(21);
@@ -859,6 +910,24 @@ mod tests {
 
         assert_eq!(last, AgentAction::Done(AgentOutcome::Failed(stable.id())));
         assert_eq!(update(&mut memory, candidate, assignment, &[HEALTHY]), last);
+    }
+
+    #[test]
+    fn failed_revert_does_not_install_the_next_candidate_without_a_trial() {
+        let stable = release(1);
+        let undone = release(2);
+        let mut memory = AgentMemory::bootstrapped(stable.id(), None);
+        memory.installed = Some(undone.id());
+        memory.may_have_restarted = true;
+        let assignment =
+            Assignment { release: release(3), reverted_at: 1, ..assignment_of(stable) };
+        let trial =
+            AgentAction::Install { release: stable.id(), is_trial: true, may_restart: true };
+
+        let next =
+            update(&mut memory, undone, assignment, &[HEALTHY, (trial, ActionResult::Failed)]);
+
+        assert_eq!(next, AgentAction::Reload { may_restart: true });
     }
 
     #[test]
