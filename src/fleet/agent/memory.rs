@@ -326,11 +326,14 @@ impl AgentMemory {
         self.is_recovering |= leaves_files;
     }
 
-    /// Whether an undo to `release` brings back earlier values of options that need a restart. A new value that arrives
-    /// together with an undo does not count, because all nodes would restart at once.
+    /// Whether an undo or a revert to `release` brings back earlier values of options that need a restart. A new value
+    /// that arrives together with an undo does not count, because all nodes would restart at once.
     pub(super) fn restores_options(&self, files: &impl NodeFiles, release: ReleaseId) -> bool {
-        self.is_undoing
-            && self.installed.is_some_and(|left| files.may_need_restart(left, release))
+        let Some(left) = self.installed else { return false };
+        // A node also reverts without being told to, after a failure of its own.
+        let is_older = files.is_newer(left, release) && !files.is_newer(release, left);
+        (self.is_undoing || is_older)
+            && files.may_need_restart(left, release)
             && self.earlier_options.iter().any(|earlier| !files.may_need_restart(*earlier, release))
     }
 

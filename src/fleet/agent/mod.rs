@@ -879,6 +879,24 @@ mod tests {
     }
 
     #[test]
+    fn return_to_an_older_stable_release_may_restart_for_its_options() {
+        // Without waves, the node was told that revision 2 is stable. It has since restarted with it.
+        let current = release(2);
+        let stable = release(1);
+        let failed = release(12);
+        let mut memory = AgentMemory::bootstrapped(current.id(), None);
+        memory.installed = Some(current.id());
+        memory.earlier_options = vec![stable.id()];
+        memory.failures.push(FailedRelease { release: failed.id(), attempt: 0, generation: 1 });
+        let assignment = Assignment { release: failed, ..assignment_of(stable) };
+
+        assert_eq!(
+            update(&mut memory, current, assignment, &[HEALTHY]),
+            AgentAction::Install { release: stable.id(), is_trial: true, may_restart: true }
+        );
+    }
+
+    #[test]
     fn undo_to_older_files_gets_a_trial_on_a_node_that_runs_a_candidate() {
         let candidate = release(11);
         let undo = release(21);

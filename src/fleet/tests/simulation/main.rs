@@ -420,6 +420,13 @@ fn node_without_a_stable_release_reloads_its_previous_files_after_a_failed_trial
     explore(seed..seed + 1, Scenario::draw);
 }
 
+/// A freeze reveals that the release is not stable, after a recovery has restarted the mail server with it.
+#[test]
+fn node_restarts_when_its_own_failure_takes_it_back_to_earlier_options() {
+    let seed = 713_746_512_101_872;
+    explore(seed..seed + 1, Scenario::draw);
+}
+
 #[test]
 #[ignore = "takes minutes in an optimized build; run `.ci/extended simulation`"]
 fn rules_hold_in_many_scenarios() {
