@@ -9,7 +9,8 @@
 //! the last assignment that the node has *handled*, which shows whether it is about this rollout.
 
 use ecconfigd_api::{
-    NodeHealth, ReleaseId, RolloutOutcome, RolloutWait, Timestamp, UpdateMethod, WaitReason,
+    NodeHealth, ReleaseId, RolloutOutcome, RolloutRecord, RolloutWait, Timestamp, UpdateMethod,
+    WaitReason,
 };
 use ecconfigd_momentum::GLOBAL;
 
@@ -306,7 +307,7 @@ fn is_step_toward(candidate: &ReleaseHeads, stable: &ReleaseHeads, release: &Rel
 }
 
 /// Makes a superseded candidate stable while the rollout of its successor continues. Forgets it and the earlier
-/// candidates, emits an event, and tells the nodes unless they simply get each commit.
+/// candidates, records that, emits an event, and tells the nodes unless they simply get each commit.
 fn advance_stable(draft: &mut Draft<'_>, name: &str, release: ReleaseHeads) {
     let log = draft.input.log;
     let state = draft.state(name);
@@ -315,7 +316,8 @@ fn advance_stable(draft: &mut Draft<'_>, name: &str, release: ReleaseHeads) {
     if let Some(rollout) = &mut track.rollout {
         // If these stayed in the list, a later count could move the stable release backward.
         let earlier = rollout.superseded.iter().take_while(|other| **other != release).count();
-        rollout.superseded.drain(..=earlier);
+        let settled: Vec<ReleaseHeads> = rollout.superseded.drain(..=earlier).collect();
+        record_as_stable(&mut state.history, &settled);
         // If the candidate's revision of `global` is now stable here, the rollout no longer depends on other
         // subclusters.
         rollout.is_shared &= rollout.candidate.global.content != release.global.content;
@@ -325,6 +327,21 @@ fn advance_stable(draft: &mut Draft<'_>, name: &str, release: ReleaseHeads) {
     }
     let event = RolloutEvent::Stable(release.release(), RolloutOutcome::Immediate);
     draft.events.push((name.to_owned(), event));
+}
+
+/// Corrects the history once the last of the `settled` candidates has become stable, although it was superseded.
+fn record_as_stable(history: &mut [RolloutRecord], settled: &[ReleaseHeads]) {
+    let Some(stable) = settled.last() else { return };
+    // A change to the settings gives the same files another ID, which has no record of its own.
+    let mut equivalents = settled.iter().rev().take_while(|release| release.has_same_files(stable));
+    let position = equivalents.find_map(|release| {
+        history.iter().position(|record| {
+            record.outcome == RolloutOutcome::Superseded && record.release.id() == release.id()
+        })
+    });
+    if let Some(position) = position {
+        history[position].outcome = RolloutOutcome::Immediate;
+    }
 }
 
 /// For the status: the nodes that have yet to answer and their earliest deadline, or else the unheard nodes.

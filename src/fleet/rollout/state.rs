@@ -446,11 +446,7 @@ impl RolloutState {
     pub(crate) fn replaced_candidates(&self) -> impl Iterator<Item = ReleaseId> {
         let replaced =
             self.history.iter().take_while(|record| record.outcome == RolloutOutcome::Superseded);
-        // Without waves, a candidate can still become stable after it was replaced, which adds no record.
-        let stable = self.track.as_ref().map(|track| track.stable.id());
-        replaced
-            .map(|record| record.release.id())
-            .take_while(move |release| Some(*release) != stable)
+        replaced.map(|record| record.release.id())
     }
 
     pub(crate) fn is_paused(&self) -> bool {

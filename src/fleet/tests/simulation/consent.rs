@@ -1,8 +1,8 @@
 //! Stops that only a person ends, options that belong to their change, and sites without waves.
 
 use ecconfigd_api::RolloutAction::{Abort, Pause, Promote, Resume, Retry};
-use ecconfigd_api::RolloutPhase;
 use ecconfigd_api::RolloutPhase::{Complete, Frozen, Paused, Running, Stopped};
+use ecconfigd_api::{RolloutOutcome, RolloutPhase, UpdateMethod};
 
 use super::decisions::{EAST, Fleet, LAB, LATER, WEST};
 use super::scenario::{
@@ -384,6 +384,33 @@ fn confirmed_release_becomes_stable_before_the_next_one_starts_its_waves() {
     fleet.0.take(Step::Commit(good(EAST, 0)));
     fleet.wait(1).commit(EAST, 2, Impact::Good, Pace::CustomWaves);
     fleet.control(EAST, Abort).expect(EAST, Stopped, &[(2, 2); 2]);
+}
+
+#[test]
+fn replaced_candidate_that_becomes_stable_is_recorded_as_such() {
+    for changes_settings in [false, true] {
+        let on_timer = NodeSpec { updates: UpdateMethod::Timer, ..NodeSpec::ORDINARY };
+        // The freeze of another subcluster makes the history show rollouts without waves.
+        let policy = Policy { frozen: [false, false, true, false], ..Policy::NO_ROLLOUTS };
+        let scenario = Scenario { policy, nodes: vec![on_timer], steps: Vec::new() };
+        let mut fleet = Fleet(World::new(&scenario, false));
+        fleet.wait(5).change(EAST, 0);
+        if changes_settings {
+            fleet.then(Step::Settings(Policy { bake: 1000, ..policy }));
+        }
+        while fleet.0.hosts[0].as_ref().unwrap().node.memory.trial.is_none() {
+            fleet.wait(1);
+        }
+
+        fleet.change(EAST, 2);
+
+        let state = fleet.0.servers.view.state(EAST);
+        let record = &state.history()[0];
+        assert_eq!(state.stable().unwrap().own.revision, 2);
+        assert_eq!((record.release.own.revision, record.outcome), (2, RolloutOutcome::Immediate));
+        assert!(state.is_rolling_out());
+        assert!(fleet.0.oracle.violation.is_none());
+    }
 }
 
 #[test]
