@@ -260,7 +260,7 @@ impl AgentRun {
         // Files that the mail server has not loaded can stay, unless it has to reload.
         let stays_unloaded = memory.installed != Some(current) && !memory.reload_pending;
         is_ahead
-            && memory.withdrawn != Some(current)
+            && ![memory.withdrawn, memory.last_resort].contains(&Some(current))
             && (stays_unloaded || self.is_usable(memory, current))
             && !self.would_reload_unchecked(memory, current)
     }

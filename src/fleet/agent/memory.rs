@@ -39,6 +39,9 @@ pub struct AgentMemory {
     pub last_resort: Option<ReleaseId>,
     /// Whether the mail server may be running other files than the checked-out ones, and has to reload.
     pub reload_pending: bool,
+    /// Whether a trial has failed or was interrupted, and nothing has been handed to the mail server since.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub may_run_trial_files: bool,
     /// The result of the last health check.
     pub health: NodeHealth,
     /// Whether the mail server was unhealthy before `installed` was installed, and has been ever since.
@@ -354,6 +357,22 @@ impl AgentMemory {
     pub(super) fn begin_trial(&mut self, release: ReleaseId) {
         self.trial = Some(release);
         self.reload_pending = true;
+    }
+
+    /// Notes that a trial has failed or was interrupted. The health check before it no longer says anything.
+    pub(super) fn note_unsuccessful_trial(&mut self) {
+        self.may_run_trial_files = true;
+        self.health = NodeHealth::Unknown;
+    }
+
+    /// Makes the installed release the way back after an unsuccessful trial. It may have been stopped, or may have
+    /// failed earlier. But the mail server was healthy before the trial, and would otherwise keep the files of that.
+    pub(super) fn keep_installed_as_last_resort(&mut self) {
+        let Some(installed) = self.installed else { return };
+        self.clear_failures_of(installed);
+        self.withdrawn.take_if(|withdrawn| *withdrawn == installed);
+        self.last_stable = Some(installed);
+        self.last_resort = Some(installed);
     }
 
     /// Drops every record that `release` has failed or was interrupted.

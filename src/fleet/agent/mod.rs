@@ -175,6 +175,7 @@ impl AgentRun {
     ) {
         memory.reload_pending = true;
         memory.is_recovering = true;
+        memory.note_unsuccessful_trial();
         if memory.was_interrupted(files, release) {
             self.record_mail_server_failure(memory, release);
         } else {
@@ -219,7 +220,12 @@ impl AgentRun {
                     memory.was_unhealthy = false;
                     self.record_mail_server_failure(memory, current);
                 }
-                return self.record_health(memory, files, succeeded);
+                self.record_health(memory, files, succeeded);
+                // A way back can fail too, and an interrupted trial may have to wait for good health.
+                if memory.may_run_trial_files && self.has_nowhere_to_go(memory, files) {
+                    memory.keep_installed_as_last_resort();
+                }
+                return;
             }
             AgentAction::Reload { .. } => return self.record_reload(memory, succeeded),
             AgentAction::Restart | AgentAction::TryWithoutEdits => {
@@ -254,7 +260,7 @@ impl AgentRun {
                 self.record_mail_server_failure(memory, release);
                 // The trial has changed the mail server's state, so what this run knew about it is out of date.
                 self.measures.clear();
-                memory.health = NodeHealth::Unknown;
+                memory.note_unsuccessful_trial();
                 self.is_healthy = None;
                 self.has_reload_failed = false;
                 self.keep_installed_if_last_resort(memory, files, release);
@@ -271,29 +277,23 @@ impl AgentRun {
     }
 
     /// Makes the installed release the way back if the node has no other, now that the trial of `failed` is recorded.
-    /// That release may have been stopped, or may have failed earlier. But the mail server was healthy before the
-    /// trial, and would otherwise keep the failed files.
     fn keep_installed_if_last_resort(
         &self,
         memory: &mut AgentMemory,
         files: &impl NodeFiles,
         failed: ReleaseId,
     ) {
-        let Some(installed) = memory.installed else { return };
         let current = files.current();
         let has_restarted = self.request.can_restart && memory.may_have_restarted;
         let is_ruled_out =
             |stable| stable == failed || has_restarted && files.has_same_files(stable, failed);
         // If a newer candidate is assigned, the node could go on to it, but only without a trial.
-        let has_revert_failed = installed == current
+        let has_revert_failed = memory.installed == Some(current)
             && memory.withdrawn == Some(current)
             && memory.last_stable.is_some_and(is_ruled_out);
 
         if has_revert_failed || self.has_nowhere_to_go(memory, files) {
-            memory.clear_failures_of(installed);
-            memory.withdrawn.take_if(|withdrawn| *withdrawn == installed);
-            memory.last_stable = Some(installed);
-            memory.last_resort = Some(installed);
+            memory.keep_installed_as_last_resort();
         } else if memory.last_stable == Some(current) && memory.restores_options(files, failed) {
             // The undone release had become stable, so it is the way back already.
             memory.last_resort = Some(current);
@@ -314,6 +314,7 @@ impl AgentRun {
     /// Records the result of `Reload`. After a failure, the reload stays pending for the next run.
     fn record_reload(&mut self, memory: &mut AgentMemory, succeeded: bool) {
         memory.reload_pending = !succeeded;
+        memory.may_run_trial_files = false;
         self.has_reload_failed = !succeeded;
         if succeeded {
             // The last health check was about the previous files.
@@ -358,6 +359,7 @@ impl AgentRun {
         memory.awaits_mail_server |= !self.request.has_mail_server && memory.installed.is_none();
         memory.installed = Some(release);
         memory.withdrawn = None;
+        memory.may_run_trial_files = false;
         memory.clear_failures_of(release);
         // Returning to an older release does not resolve a failure.
         if is_trial || !self.request.has_mail_server {
@@ -876,6 +878,80 @@ mod tests {
                 assert_eq!(report.failed, Some(failure(assigned)));
             }
         }
+    }
+
+    #[test]
+    fn interrupted_trial_returns_to_a_stopped_release_only_if_the_mail_server_is_unhealthy() {
+        let stopped = release(2);
+        let assigned = release(3);
+        let assignment = Assignment { kind: AssignmentKind::Newest, ..assignment_of(assigned) };
+        let reload = AgentAction::Reload { may_restart: false };
+        let trial =
+            AgentAction::Install { release: assigned.id(), is_trial: true, may_restart: false };
+        // A second interruption is a failure, whatever the health.
+        let cases = [
+            (vec![], ActionResult::Succeeded, trial),
+            (vec![], ActionResult::Failed, reload),
+            (vec![assigned.id()], ActionResult::Succeeded, reload),
+        ];
+        for (interrupted, health, expected) in cases {
+            let mut memory = AgentMemory {
+                installed: Some(stopped.id()),
+                withdrawn: Some(stopped.id()),
+                trial: Some(assigned.id()),
+                interrupted,
+                ..AgentMemory::default()
+            };
+            let steps = [(AgentAction::CheckHealth, health)];
+
+            assert_eq!(update(&mut memory, stopped, assignment.clone(), &steps), expected);
+        }
+    }
+
+    #[test]
+    fn interrupted_revert_is_repeated_once_the_last_resort_is_healthy() {
+        let stable = release(1);
+        let stopped = release(2);
+        let mut memory = AgentMemory {
+            installed: Some(stopped.id()),
+            withdrawn: Some(stopped.id()),
+            trial: Some(stable.id()),
+            health: NodeHealth::Healthy,
+            may_have_restarted: true,
+            ..AgentMemory::bootstrapped(stable.id(), None)
+        };
+        let steps = [
+            (AgentAction::CheckHealth, ActionResult::Failed),
+            (AgentAction::Reload { may_restart: true }, ActionResult::Succeeded),
+            HEALTHY,
+        ];
+
+        assert_eq!(
+            update(&mut memory, stopped, assignment_of(stable), &steps),
+            AgentAction::Install { release: stable.id(), is_trial: true, may_restart: true }
+        );
+    }
+
+    #[test]
+    fn failed_local_commit_is_left_although_the_check_rejects_the_stable_release() {
+        let stable = release(1);
+        let installed = release(2);
+        let local_commit = release(3);
+        let mut memory = AgentMemory { installed: Some(installed.id()), ..AgentMemory::default() };
+        let assignment = Assignment { release: local_commit, ..assignment_of(stable) };
+        let revert = |release: Release| AgentAction::Install {
+            release: release.id(),
+            is_trial: false,
+            may_restart: false,
+        };
+        let steps = [
+            HEALTHY,
+            (AgentAction::Adopt { is_trial: true, may_restart: false }, ActionResult::Failed),
+            (revert(stable), ActionResult::Rejected),
+            (AgentAction::CheckHealth, ActionResult::Failed),
+        ];
+
+        assert_eq!(update(&mut memory, local_commit, assignment, &steps), revert(installed));
     }
 
     #[test]
