@@ -140,7 +140,8 @@ impl AgentRun {
         let is_trial = handover == Handover::Trial;
         let is_in_wave =
             self.assignment.kind == AssignmentKind::Wave && target == self.assignment.release.id();
-        let restores_options = memory.restores_options(files, target);
+        let restores_options =
+            memory.restores_options(files, target) || memory.reverts_options(files, target);
         // A restart interrupts mail. It is allowed in a wave, which limits how many nodes restart at once, and to undo
         // options that the mail server may have been started with.
         let may_restart = is_trial

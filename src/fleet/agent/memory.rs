@@ -329,14 +329,22 @@ impl AgentMemory {
         self.is_recovering |= leaves_files;
     }
 
-    /// Whether an undo or a revert to `release` brings back earlier values of options that need a restart. A new value
-    /// that arrives together with an undo does not count, because all nodes would restart at once.
+    /// Whether an undo to `release` brings back earlier values of options that need a restart. A new value that arrives
+    /// together with an undo does not count, because all nodes would restart at once.
     pub(super) fn restores_options(&self, files: &impl NodeFiles, release: ReleaseId) -> bool {
-        let Some(left) = self.installed else { return false };
-        // A node also reverts without being told to, after a failure of its own.
-        let is_older = files.is_newer(left, release) && !files.is_newer(release, left);
-        (self.is_undoing || is_older)
-            && files.may_need_restart(left, release)
+        self.is_undoing && self.has_earlier_options(files, release)
+    }
+
+    /// Like [`Self::restores_options`], for an older release to which the node returns without being told to.
+    pub(super) fn reverts_options(&self, files: &impl NodeFiles, release: ReleaseId) -> bool {
+        let is_older = self
+            .installed
+            .is_some_and(|left| files.is_newer(left, release) && !files.is_newer(release, left));
+        is_older && self.has_earlier_options(files, release)
+    }
+
+    fn has_earlier_options(&self, files: &impl NodeFiles, release: ReleaseId) -> bool {
+        self.installed.is_some_and(|left| files.may_need_restart(left, release))
             && self.earlier_options.iter().any(|earlier| !files.may_need_restart(*earlier, release))
     }
 

@@ -973,6 +973,19 @@ mod tests {
     }
 
     #[test]
+    fn revert_after_a_late_failure_does_not_allow_the_next_release_to_restart() {
+        let stable = release(1).id();
+        let failed = release(2).id();
+        let mut memory = AgentMemory::bootstrapped(stable, None);
+        memory.installed = Some(failed);
+        memory.earlier_options = vec![stable];
+
+        memory.note_restart_options(&CheckedOut(stable), stable);
+
+        assert!(!memory.may_have_restarted);
+    }
+
+    #[test]
     fn undo_to_older_files_gets_a_trial_on_a_node_that_runs_a_candidate() {
         let candidate = release(11);
         let undo = release(21);
