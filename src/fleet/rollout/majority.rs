@@ -314,10 +314,10 @@ fn advance_stable(draft: &mut Draft<'_>, name: &str, release: ReleaseHeads) {
     let Some(track) = &mut state.track else { return };
     track.make_stable(log, name, release);
     if let Some(rollout) = &mut track.rollout {
+        record_as_stable(&mut state.history, &rollout.superseded, &release);
         // If these stayed in the list, a later count could move the stable release backward.
         let earlier = rollout.superseded.iter().take_while(|other| **other != release).count();
-        let settled: Vec<ReleaseHeads> = rollout.superseded.drain(..=earlier).collect();
-        record_as_stable(&mut state.history, &settled);
+        rollout.superseded.drain(..=earlier);
         // If the candidate's revision of `global` is now stable here, the rollout no longer depends on other
         // subclusters.
         rollout.is_shared &= rollout.candidate.global.content != release.global.content;
@@ -329,12 +329,15 @@ fn advance_stable(draft: &mut Draft<'_>, name: &str, release: ReleaseHeads) {
     draft.events.push((name.to_owned(), event));
 }
 
-/// Corrects the history once the last of the `settled` candidates has become stable, although it was superseded.
-fn record_as_stable(history: &mut [RolloutRecord], settled: &[ReleaseHeads]) {
-    let Some(stable) = settled.last() else { return };
+/// Corrects the history once one of the `superseded` candidates has become `stable`.
+fn record_as_stable(
+    history: &mut [RolloutRecord],
+    superseded: &[ReleaseHeads],
+    stable: &ReleaseHeads,
+) {
     // A change to the settings gives the same files another ID, which has no record of its own.
-    let mut equivalents = settled.iter().rev().take_while(|release| release.has_same_files(stable));
-    let position = equivalents.find_map(|release| {
+    let equivalents = superseded.iter().filter(|release| release.has_same_files(stable));
+    let position = [stable].into_iter().chain(equivalents).find_map(|release| {
         history.iter().position(|record| {
             record.outcome == RolloutOutcome::Superseded && record.release.id() == release.id()
         })
