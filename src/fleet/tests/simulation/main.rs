@@ -428,6 +428,12 @@ fn node_restarts_when_its_own_failure_takes_it_back_to_earlier_options() {
 }
 
 #[test]
+fn conflict_does_not_fail_a_wave_if_the_same_run_then_applies_the_release() {
+    let seed = 477_803_182_074_795;
+    explore(seed..seed + 1, Scenario::draw);
+}
+
+#[test]
 #[ignore = "takes minutes in an optimized build; run `.ci/extended simulation`"]
 fn rules_hold_in_many_scenarios() {
     let count = number_from("ECCONFIGD_SIMULATION_SCENARIOS");

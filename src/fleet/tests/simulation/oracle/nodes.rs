@@ -411,6 +411,10 @@ impl Oracle {
                 });
                 record.interrupted.retain(|interrupted| *interrupted != release);
                 if was_on_trial {
+                    // A recovery has removed the conflict that blocked this release earlier in the run.
+                    record.failure.take_if(|failure| {
+                        failure.rule == Rule::UnhealthyIsNotOk && failure.release == release
+                    });
                     record.tried = Some(release);
                     self.on_health_check(history, node, true);
                 }
