@@ -374,7 +374,7 @@ impl AgentMemory {
     }
 
     /// Makes the installed release the way back after an unsuccessful trial. It may have been stopped, or may have
-    /// failed earlier. But the mail server was healthy before the trial, and would otherwise keep the files of that.
+    /// failed earlier, but the mail server was healthy before the trial.
     pub(super) fn keep_installed_as_last_resort(&mut self) {
         let Some(installed) = self.installed else { return };
         self.clear_failures_of(installed);

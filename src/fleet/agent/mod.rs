@@ -221,9 +221,9 @@ impl AgentRun {
                     self.record_mail_server_failure(memory, current);
                 }
                 self.record_health(memory, files, succeeded);
-                // A way back can fail too, and an interrupted trial may have to wait for good health.
-                if memory.may_run_trial_files && self.has_nowhere_to_go(memory, files) {
-                    memory.keep_installed_as_last_resort();
+                // A crash may be a coincidence, so a healthy mail server keeps the files of an interrupted trial.
+                if !succeeded || self.has_failed(memory, self.assignment.release.id()) {
+                    self.keep_installed_if_stranded(memory, files);
                 }
                 return;
             }
@@ -263,40 +263,51 @@ impl AgentRun {
                 memory.note_unsuccessful_trial();
                 self.is_healthy = None;
                 self.has_reload_failed = false;
-                self.keep_installed_if_last_resort(memory, files, release);
+                self.keep_candidate_if_last_resort(memory, files, release);
+                self.keep_installed_if_stranded(memory, files);
             }
             ActionResult::Rejected => {
                 self.record_failure(memory, release);
                 // A rejected release that stays checked out is a local commit. Leaving it takes a reload, which
                 // also loads any uncommitted edits, and those may harm the mail server.
                 memory.is_recovering |= is_trial && release == current;
+                if memory.installed != Some(release) {
+                    self.keep_installed_if_stranded(memory, files);
+                }
             }
             // These actions never return `Succeeded`.
             ActionResult::Blocked | ActionResult::Succeeded => self.blocked.push(release),
         }
     }
 
-    /// Makes the installed release the way back if the node has no other, now that the trial of `failed` is recorded.
-    fn keep_installed_if_last_resort(
+    /// Makes the release that the node was told to leave its way back, if its last stable files have just `failed` to
+    /// start. Nothing else keeps the mail flowing then.
+    fn keep_candidate_if_last_resort(
         &self,
         memory: &mut AgentMemory,
         files: &impl NodeFiles,
         failed: ReleaseId,
     ) {
-        let current = files.current();
+        let current = Some(files.current());
         let has_restarted = self.request.can_restart && memory.may_have_restarted;
         let is_ruled_out =
             |stable| stable == failed || has_restarted && files.has_same_files(stable, failed);
-        // If a newer candidate is assigned, the node could go on to it, but only without a trial.
-        let has_revert_failed = memory.installed == Some(current)
-            && memory.withdrawn == Some(current)
-            && memory.last_stable.is_some_and(is_ruled_out);
-
-        if has_revert_failed || self.has_nowhere_to_go(memory, files) {
+        if memory.withdrawn == current
+            && memory.installed == current
+            && memory.last_stable.is_some_and(is_ruled_out)
+        {
             memory.keep_installed_as_last_resort();
-        } else if memory.last_stable == Some(current) && memory.restores_options(files, failed) {
+        } else if memory.last_stable == current && memory.restores_options(files, failed) {
             // The undone release had become stable, so it is the way back already.
-            memory.last_resort = Some(current);
+            memory.last_resort = current;
+        }
+    }
+
+    /// Makes the installed release the way back, if the mail server would otherwise keep the files of an unsuccessful
+    /// trial.
+    fn keep_installed_if_stranded(&self, memory: &mut AgentMemory, files: &impl NodeFiles) {
+        if memory.may_run_trial_files && self.has_nowhere_to_go(memory, files) {
+            memory.keep_installed_as_last_resort();
         }
     }
 
@@ -603,6 +614,10 @@ mod tests {
         }
     }
 
+    fn revert_to(release: Release) -> AgentAction {
+        AgentAction::Install { release: release.id(), is_trial: false, may_restart: false }
+    }
+
     /// Starts an update, expects these actions and gives them these results. Returns the action that follows.
     #[track_caller]
     fn update(
@@ -849,8 +864,7 @@ mod tests {
             ..without_stable.clone()
         };
         let reload = AgentAction::Reload { may_restart: false };
-        let revert =
-            AgentAction::Install { release: installed.id(), is_trial: false, may_restart: false };
+        let revert = revert_to(installed);
 
         for base in [without_stable, with_failed_stable] {
             let stopped =
@@ -939,19 +953,64 @@ mod tests {
         let local_commit = release(3);
         let mut memory = AgentMemory { installed: Some(installed.id()), ..AgentMemory::default() };
         let assignment = Assignment { release: local_commit, ..assignment_of(stable) };
-        let revert = |release: Release| AgentAction::Install {
-            release: release.id(),
-            is_trial: false,
-            may_restart: false,
-        };
         let steps = [
             HEALTHY,
             (AgentAction::Adopt { is_trial: true, may_restart: false }, ActionResult::Failed),
-            (revert(stable), ActionResult::Rejected),
-            (AgentAction::CheckHealth, ActionResult::Failed),
+            (revert_to(stable), ActionResult::Rejected),
         ];
 
-        assert_eq!(update(&mut memory, local_commit, assignment, &steps), revert(installed));
+        assert_eq!(update(&mut memory, local_commit, assignment, &steps), revert_to(installed));
+    }
+
+    #[test]
+    fn failed_local_commit_is_left_although_the_forced_stable_release_is_rejected() {
+        let stable = release(1);
+        let installed = release(2);
+        let local_commit = release(3);
+        let mut memory = AgentMemory { installed: Some(installed.id()), ..AgentMemory::default() };
+        let assignment = Assignment { release: local_commit, ..assignment_of(stable) };
+        let steps = [
+            HEALTHY,
+            (AgentAction::Adopt { is_trial: true, may_restart: false }, ActionResult::Failed),
+            (revert_to(stable), ActionResult::Blocked),
+            (AgentAction::CheckHealth, ActionResult::Failed),
+            (AgentAction::Force(stable.id()), ActionResult::Rejected),
+        ];
+
+        assert_eq!(update(&mut memory, local_commit, assignment, &steps), revert_to(installed));
+    }
+
+    #[test]
+    fn local_commit_after_an_interrupted_trial_does_not_replace_the_last_stable_release() {
+        let local_commit = release(4);
+        let mut memory = killed_in_second_trial();
+        let unhealthy = (AgentAction::CheckHealth, ActionResult::Failed);
+
+        update(&mut memory, local_commit, assignment_of(local_commit), &[unhealthy]);
+
+        assert_eq!(memory.last_stable, Some(release(1).id()));
+    }
+
+    #[test]
+    fn healthy_node_without_a_server_does_not_reload_a_stopped_release_after_a_crash() {
+        let stable = release(1);
+        let files = CheckedOut(release(2).id());
+        let mut memory = AgentMemory {
+            installed: Some(files.current()),
+            withdrawn: Some(files.current()),
+            trial: Some(stable.id()),
+            ..AgentMemory::bootstrapped(stable.id(), None)
+        };
+        let request =
+            AgentRequest { has_mail_server: true, is_offline: true, ..AgentRequest::default() };
+        let mut run =
+            AgentRun::start(&mut memory, &files, "default", assignment_of(stable), request)
+                .unwrap();
+
+        let before = memory.clone();
+        run.finish(&mut memory, &before, &files, AgentAction::CheckHealth, ActionResult::Succeeded);
+
+        assert_eq!(run.next(&mut memory, &files), AgentAction::Done(AgentOutcome::Offline));
     }
 
     #[test]
