@@ -429,8 +429,9 @@ fn node_restarts_when_its_own_failure_takes_it_back_to_earlier_options() {
 
 #[test]
 fn conflict_does_not_fail_a_wave_if_the_same_run_then_applies_the_release() {
-    let seed = 477_803_182_074_795;
-    explore(seed..seed + 1, Scenario::draw);
+    for seed in [477_803_182_074_795, 1_087_568_328_330_934] {
+        explore(seed..seed + 1, Scenario::draw);
+    }
 }
 
 #[test]

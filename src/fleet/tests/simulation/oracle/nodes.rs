@@ -410,11 +410,11 @@ impl Oracle {
                     history.is_newer(release, *failed) || !history.is_newer(*failed, release)
                 });
                 record.interrupted.retain(|interrupted| *interrupted != release);
+                // A recovery has removed the conflict that blocked this release earlier in the run.
+                record.failure.take_if(|failure| {
+                    failure.rule == Rule::UnhealthyIsNotOk && failure.release == release
+                });
                 if was_on_trial {
-                    // A recovery has removed the conflict that blocked this release earlier in the run.
-                    record.failure.take_if(|failure| {
-                        failure.rule == Rule::UnhealthyIsNotOk && failure.release == release
-                    });
                     record.tried = Some(release);
                     self.on_health_check(history, node, true);
                 }
