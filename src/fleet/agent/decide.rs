@@ -366,11 +366,11 @@ impl AgentRun {
     /// Whether the node has to leave the checked-out files, and knows no release to change to.
     pub(super) fn has_nowhere_to_go(&self, memory: &AgentMemory, files: &impl NodeFiles) -> bool {
         let current = files.current();
-        let (target, outcome) = self.target(memory, files);
+        let (destination, outcome) = self.target(memory, files);
         let has_stable = memory.last_stable.is_some_and(|stable| self.is_usable(memory, stable));
         // With this outcome, the files are a local commit that the node is about to adopt.
         let may_stay = outcome == AgentOutcome::Current || !self.must_leave(memory, current);
-        target == current && !may_stay && !has_stable
+        destination == current && !may_stay && !has_stable
     }
 
     /// Whether a pending reload would load checked-out files that the agent has not installed.
