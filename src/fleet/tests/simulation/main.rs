@@ -434,6 +434,13 @@ fn conflict_does_not_fail_a_wave_if_the_same_run_then_applies_the_release() {
     }
 }
 
+/// The node crashes in the trial of the stable release, and boots with a broken local edit.
+#[test]
+fn unhealthy_node_reaches_the_stable_release_by_way_of_the_stopped_one() {
+    let seed = 1_087_568_328_333_600;
+    explore(seed..seed + 1, Scenario::draw);
+}
+
 #[test]
 #[ignore = "takes minutes in an optimized build; run `.ci/extended simulation`"]
 fn rules_hold_in_many_scenarios() {

@@ -87,6 +87,8 @@ pub(super) struct NodeFacts {
     /// Releases that must not be loaded before a retry.
     failed: Vec<ReleaseId>,
     interrupted: Vec<ReleaseId>,
+    /// The last release whose trial a crash has left without a result, until it is installed.
+    cut_short: Option<ReleaseId>,
     /// The failure that the report has to show.
     unresolved: Option<ReleaseId>,
     /// Releases that the agent has had any reason to avoid.
@@ -128,6 +130,7 @@ impl NodeFacts {
             tried: None,
             failed: Vec::new(),
             interrupted: Vec::new(),
+            cut_short: None,
             unresolved: None,
             struggles: Vec::new(),
             was_blocked: false,
@@ -313,8 +316,10 @@ impl Oracle {
             self.proven[node.spec.subcluster].contains(failed)
                 && options(*failed) != options(release)
         };
-        let is_way_back = is_way_back
-            || !load.is_trial && has_worked && record.struggles.iter().any(has_failed_to_start);
+        // Rule 17 forbids the stable release until the mail server is healthy on the previous one.
+        let is_stranded = !load.was_healthy && record.cut_short == Some(assignment.stable.id());
+        let is_last_resort = is_stranded || record.struggles.iter().any(has_failed_to_start);
+        let is_way_back = is_way_back || !load.is_trial && has_worked && is_last_resort;
         (record.has_booted, record.is_on_trial) = (false, load.is_trial);
         let has_run_other_files = std::mem::take(&mut record.has_booted_with_other_files);
         record.tried.take_if(|tried| load.is_trial || has_run_other_files || *tried != release);
@@ -410,6 +415,7 @@ impl Oracle {
                     history.is_newer(release, *failed) || !history.is_newer(*failed, release)
                 });
                 record.interrupted.retain(|interrupted| *interrupted != release);
+                record.cut_short.take_if(|cut_short| *cut_short == release);
                 // A recovery has removed the conflict that blocked this release earlier in the run.
                 record.failure.take_if(|failure| {
                     failure.rule == Rule::UnhealthyIsNotOk && failure.release == release
@@ -443,6 +449,7 @@ impl Oracle {
         record.has_crashed = true;
         // The agent cannot tell whether the trial reached the mail server, so it must not blame the previous release.
         if node.memory.trial.is_some() {
+            record.cut_short = node.memory.trial;
             record.struggles.extend(record.tried.take());
         }
     }
