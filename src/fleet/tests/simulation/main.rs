@@ -234,6 +234,13 @@ fn held_node_that_pulls_early_does_not_restart() {
 }
 
 #[test]
+fn end_of_a_hold_does_not_restart_the_mail_server() {
+    for seed in [1_018_068_549_502_939, 1_018_068_549_594_334] {
+        explore(seed..seed + 1, Scenario::draw);
+    }
+}
+
+#[test]
 fn half_of_a_joint_revert_with_stable_content_is_not_stopped() {
     let seed = 33_556_553_818;
     explore(seed..seed + 1, Scenario::draw);

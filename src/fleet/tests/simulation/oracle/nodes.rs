@@ -265,10 +265,6 @@ impl Oracle {
         }
         if let Some(newest) = assignment.newest {
             record.grant(newest.id(), view.index);
-            // A held node never restarts. The status lists it as needing a restart.
-            if assignment.kind == AssignmentKind::Held {
-                record.restarted_with &= history.files(newest.id());
-            }
         }
         // Without waves, a commit restarts nothing, even if it removes what the node was restarted with.
         if let Some((before, since)) = &record.assigned
@@ -323,6 +319,10 @@ impl Oracle {
         (record.has_booted, record.is_on_trial) = (false, load.is_trial);
         let has_run_other_files = std::mem::take(&mut record.has_booted_with_other_files);
         record.tried.take_if(|tried| load.is_trial || has_run_other_files || *tried != release);
+        // A held node never restarts. The status lists it as needing a restart, also after the hold.
+        if assignment.kind == AssignmentKind::Held {
+            record.restarted_with &= history.files(release);
+        }
         if load.is_restart {
             record.restarted_with = node.mail_server.started_with;
             self.count("restarts");
