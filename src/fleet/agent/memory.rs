@@ -360,6 +360,14 @@ impl AgentMemory {
         keep_last(&mut self.earlier_options, MAX_EARLIER_OPTIONS);
     }
 
+    /// Makes the installed release the one to revert to, if it is stable and the mail server is healthy.
+    pub(super) fn remember_if_stable(&mut self, assignment: &Assignment) {
+        if self.installed == Some(assignment.stable.id()) && self.health == NodeHealth::Healthy {
+            self.last_stable = self.installed;
+            self.last_resort = None;
+        }
+    }
+
     /// Records the start of a trial. Assumes the worst, because this is what the next run finds if the node crashes
     /// during the trial.
     pub(super) fn begin_trial(&mut self, release: ReleaseId) {

@@ -138,11 +138,7 @@ impl AgentRun {
             memory.withdraw_unproven(files, &assignment, request.has_mail_server);
         }
         // The next candidate can arrive with the news that the previous one is stable.
-        if memory.installed == Some(assignment.stable.id()) && memory.health == NodeHealth::Healthy
-        {
-            memory.last_stable = memory.installed;
-            memory.last_resort = None;
-        }
+        memory.remember_if_stable(&assignment);
         if request.retries {
             memory.failures.clear();
             memory.past_failures.clear();
@@ -189,7 +185,11 @@ impl AgentRun {
         let action = self.decide(memory, files);
         let current = files.current();
         match action {
-            AgentAction::Install { release, is_trial: true, .. } => memory.begin_trial(release),
+            AgentAction::Install { release, is_trial: true, .. } => {
+                // A run can revert to the stable release and go on to the next candidate.
+                memory.remember_if_stable(&self.assignment);
+                memory.begin_trial(release);
+            }
             AgentAction::Adopt { is_trial: true, .. } => memory.begin_trial(current),
             // A crash after the swap must not leave the mail server on the previous files.
             AgentAction::Install { .. } | AgentAction::Force(_) | AgentAction::TryWithoutEdits => {
@@ -1011,6 +1011,35 @@ mod tests {
         run.finish(&mut memory, &before, &files, AgentAction::CheckHealth, ActionResult::Succeeded);
 
         assert_eq!(run.next(&mut memory, &files), AgentAction::Done(AgentOutcome::Offline));
+    }
+
+    #[test]
+    fn stable_release_that_a_run_only_passes_through_becomes_the_way_back() {
+        let stable = release(2);
+        let candidate = release(4);
+        let mut memory = AgentMemory::bootstrapped(release(1).id(), None);
+        memory.installed = Some(release(3).id());
+        let assignment = Assignment { release: candidate, reverted_at: 1, ..assignment_of(stable) };
+        let request = AgentRequest { has_mail_server: true, ..AgentRequest::default() };
+        let mut files = CheckedOut(release(3).id());
+        let mut run = AgentRun::start(&mut memory, &files, "default", assignment, request).unwrap();
+
+        loop {
+            let before = memory.clone();
+            let action = run.next(&mut memory, &files);
+            let result = match action {
+                AgentAction::Install { release, .. } if release == candidate.id() => break,
+                AgentAction::Install { release, .. } => {
+                    files = CheckedOut(release);
+                    ActionResult::Installed { needs_reload: true }
+                }
+                AgentAction::Done(outcome) => panic!("the run has ended with {outcome:?}"),
+                _ => ActionResult::Succeeded,
+            };
+            run.finish(&mut memory, &before, &files, action, result);
+        }
+
+        assert_eq!(memory.last_stable, Some(stable.id()));
     }
 
     #[test]
