@@ -221,8 +221,10 @@ impl AgentRun {
                     self.record_mail_server_failure(memory, current);
                 }
                 self.record_health(memory, files, succeeded);
-                // A crash may be a coincidence, so a healthy mail server keeps the files of an interrupted trial.
-                if !succeeded || self.has_failed(memory, self.assignment.release.id()) {
+                // A crash may be a coincidence, which is no reason to give stopped files to a healthy mail server.
+                let is_harmed = !succeeded || self.has_failed(memory, self.assignment.release.id());
+                let installed = memory.installed_unless_reverting();
+                if is_harmed || installed.is_some_and(|release| self.is_usable(memory, release)) {
                     self.keep_installed_if_stranded(memory, files);
                 }
                 return;
@@ -1040,6 +1042,21 @@ mod tests {
         }
 
         assert_eq!(memory.last_stable, Some(stable.id()));
+    }
+
+    #[test]
+    fn interrupted_trial_of_a_local_commit_is_repeated_from_the_installed_release() {
+        let installed = release(1);
+        let local_commit = release(2);
+        let mut memory = AgentMemory {
+            installed: Some(installed.id()),
+            trial: Some(local_commit.id()),
+            ..AgentMemory::default()
+        };
+
+        let next = update(&mut memory, local_commit, assignment_of(local_commit), &[HEALTHY]);
+
+        assert_eq!(next, revert_to(installed));
     }
 
     #[test]
