@@ -39,9 +39,9 @@ pub struct AgentMemory {
     pub last_resort: Option<ReleaseId>,
     /// Whether the mail server may be running other files than the checked-out ones, and has to reload.
     pub reload_pending: bool,
-    /// Whether a trial has failed or was interrupted, and nothing has been handed to the mail server since.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub may_run_trial_files: bool,
+    /// The release whose trial has failed or was interrupted, if nothing has been handed to the mail server since.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unsuccessful_trial: Option<ReleaseId>,
     /// The result of the last health check.
     pub health: NodeHealth,
     /// Whether the mail server was unhealthy before `installed` was installed, and has been ever since.
@@ -375,9 +375,9 @@ impl AgentMemory {
         self.reload_pending = true;
     }
 
-    /// Notes that a trial has failed or was interrupted. The health check before it no longer says anything.
-    pub(super) fn note_unsuccessful_trial(&mut self) {
-        self.may_run_trial_files = true;
+    /// Notes that the trial of `release` has failed or was interrupted. The health check before it no longer counts.
+    pub(super) fn note_unsuccessful_trial(&mut self, release: ReleaseId) {
+        self.unsuccessful_trial = Some(release);
         self.health = NodeHealth::Unknown;
     }
 

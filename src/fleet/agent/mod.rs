@@ -171,7 +171,7 @@ impl AgentRun {
     ) {
         memory.reload_pending = true;
         memory.is_recovering = true;
-        memory.note_unsuccessful_trial();
+        memory.note_unsuccessful_trial(release);
         if memory.was_interrupted(files, release) {
             self.record_mail_server_failure(memory, release);
         } else {
@@ -221,12 +221,7 @@ impl AgentRun {
                     self.record_mail_server_failure(memory, current);
                 }
                 self.record_health(memory, files, succeeded);
-                // A crash may be a coincidence, which is no reason to give stopped files to a healthy mail server.
-                let is_harmed = !succeeded || self.has_failed(memory, self.assignment.release.id());
-                let installed = memory.installed_unless_reverting();
-                if is_harmed || installed.is_some_and(|release| self.is_usable(memory, release)) {
-                    self.keep_installed_if_stranded(memory, files);
-                }
+                self.keep_installed_if_stranded(memory, files);
                 return;
             }
             AgentAction::Reload { .. } => return self.record_reload(memory, succeeded),
@@ -262,7 +257,7 @@ impl AgentRun {
                 self.record_mail_server_failure(memory, release);
                 // The trial has changed the mail server's state, so what this run knew about it is out of date.
                 self.measures.clear();
-                memory.note_unsuccessful_trial();
+                memory.note_unsuccessful_trial(release);
                 self.is_healthy = None;
                 self.has_reload_failed = false;
                 self.keep_candidate_if_last_resort(memory, files, release);
@@ -308,9 +303,21 @@ impl AgentRun {
     /// Makes the installed release the way back, if the mail server would otherwise keep the files of an unsuccessful
     /// trial.
     fn keep_installed_if_stranded(&self, memory: &mut AgentMemory, files: &impl NodeFiles) {
-        if memory.may_run_trial_files && self.has_nowhere_to_go(memory, files) {
+        let Some(tried) = memory.unsuccessful_trial else { return };
+        // A crash may be a coincidence, which is no reason to give stopped files to a healthy mail server.
+        let is_harmed = self.is_healthy == Some(false) || self.has_failed(memory, tried);
+        let is_justified = is_harmed || self.has_proven_installation(memory, files);
+        if is_justified && self.has_nowhere_to_go(memory, files) {
             memory.keep_installed_as_last_resort();
         }
+    }
+
+    /// Whether the installed release has not failed, and no stop or undo can be about it.
+    fn has_proven_installation(&self, memory: &AgentMemory, files: &impl NodeFiles) -> bool {
+        memory.installed_unless_reverting().is_some_and(|installed| {
+            self.is_usable(memory, installed)
+                && !files.is_newer(installed, self.assignment.stable.id())
+        })
     }
 
     /// Ends a run that cannot continue, for example because the node's own settings are invalid.
@@ -327,7 +334,7 @@ impl AgentRun {
     /// Records the result of `Reload`. After a failure, the reload stays pending for the next run.
     fn record_reload(&mut self, memory: &mut AgentMemory, succeeded: bool) {
         memory.reload_pending = !succeeded;
-        memory.may_run_trial_files = false;
+        memory.unsuccessful_trial = None;
         self.has_reload_failed = !succeeded;
         if succeeded {
             // The last health check was about the previous files.
@@ -372,7 +379,7 @@ impl AgentRun {
         memory.awaits_mail_server |= !self.request.has_mail_server && memory.installed.is_none();
         memory.installed = Some(release);
         memory.withdrawn = None;
-        memory.may_run_trial_files = false;
+        memory.unsuccessful_trial = None;
         memory.clear_failures_of(release);
         // Returning to an older release does not resolve a failure.
         if is_trial || !self.request.has_mail_server {

@@ -449,6 +449,13 @@ fn unhealthy_node_reaches_the_stable_release_by_way_of_the_stopped_one() {
 }
 
 #[test]
+fn healthy_node_does_not_return_to_a_stopped_release_after_a_crash_in_its_revert() {
+    for seed in [523_028_643_490_992, 523_028_643_502_489] {
+        explore(seed..seed + 1, Scenario::draw);
+    }
+}
+
+#[test]
 #[ignore = "takes minutes in an optimized build; run `.ci/extended simulation`"]
 fn rules_hold_in_many_scenarios() {
     let count = number_from("ECCONFIGD_SIMULATION_SCENARIOS");
