@@ -449,6 +449,12 @@ fn unhealthy_node_reaches_the_stable_release_by_way_of_the_stopped_one() {
 }
 
 #[test]
+fn crashed_node_returns_to_the_stopped_release_if_the_stable_one_has_failed() {
+    let seed = 710_851_168_390_534;
+    explore(seed..seed + 1, Scenario::draw);
+}
+
+#[test]
 fn healthy_node_does_not_return_to_a_stopped_release_after_a_crash_in_its_revert() {
     for seed in [523_028_643_490_992, 523_028_643_502_489] {
         explore(seed..seed + 1, Scenario::draw);

@@ -312,8 +312,10 @@ impl Oracle {
             self.proven[node.spec.subcluster].contains(failed)
                 && options(*failed) != options(release)
         };
-        // Rule 17 forbids the stable release until the mail server is healthy on the previous one.
-        let is_stranded = !load.was_healthy && record.cut_short == Some(assignment.stable.id());
+        // After a crash in a trial, rule 17 can forbid the stable release too.
+        let is_stranded = !load.was_healthy
+            && record.cut_short.is_some()
+            && record.has_struggled_with(assignment.stable.id());
         let is_last_resort = is_stranded || record.struggles.iter().any(has_failed_to_start);
         let is_way_back = is_way_back || !load.is_trial && has_worked && is_last_resort;
         (record.has_booted, record.is_on_trial) = (false, load.is_trial);
