@@ -306,18 +306,13 @@ impl AgentRun {
         let Some(tried) = memory.unsuccessful_trial else { return };
         // A crash may be a coincidence, which is no reason to give stopped files to a healthy mail server.
         let is_harmed = self.is_healthy == Some(false) || self.has_failed(memory, tried);
-        let is_justified = is_harmed || self.has_proven_installation(memory, files);
-        if is_justified && self.has_nowhere_to_go(memory, files) {
-            memory.keep_installed_as_last_resort();
-        }
-    }
-
-    /// Whether the installed release has not failed, and no stop or undo can be about it.
-    fn has_proven_installation(&self, memory: &AgentMemory, files: &impl NodeFiles) -> bool {
-        memory.installed_unless_reverting().is_some_and(|installed| {
+        let is_proven = memory.installed_unless_reverting().is_some_and(|installed| {
             self.is_usable(memory, installed)
                 && !files.is_newer(installed, self.assignment.stable.id())
-        })
+        });
+        if (is_harmed || is_proven) && self.has_nowhere_to_go(memory, files) {
+            memory.keep_installed_as_last_resort();
+        }
     }
 
     /// Ends a run that cannot continue, for example because the node's own settings are invalid.
