@@ -4,6 +4,7 @@ use ecconfigd_api::RolloutAction::{Abort, Pause, Promote, Resume, Retry};
 use ecconfigd_api::RolloutPhase::{Complete, Frozen, Paused, Running, Stopped};
 use ecconfigd_api::{RolloutOutcome, RolloutPhase, UpdateMethod};
 
+use super::SECOND;
 use super::decisions::{EAST, Fleet, LAB, LATER, WEST};
 use super::scenario::{
     CommitSpec, Edit, GLOBAL, Impact, NodeSpec, NodeStep, Pace, Policy, Scenario, Step,
@@ -398,7 +399,9 @@ fn replaced_candidate_that_becomes_stable_is_recorded_as_such() {
         if changes_settings {
             fleet.then(Step::Settings(Policy { bake: 1000, ..policy }));
         }
+        let deadline = fleet.0.now + LATER * SECOND;
         while fleet.0.hosts[0].as_ref().unwrap().node.memory.trial.is_none() {
+            assert!(fleet.0.now < deadline, "the node has not started its trial");
             fleet.wait(1);
         }
 
