@@ -200,6 +200,12 @@ fn node_that_was_unhealthy_before_a_retreat_does_not_fail_its_wave() {
 }
 
 #[test]
+fn key_rotation_does_not_end_the_stop_of_a_change_that_was_committed_again() {
+    let seed = 428_490_702_759_641;
+    explore(seed..seed + 1, Scenario::draw);
+}
+
+#[test]
 fn stop_of_global_ends_a_rollout_that_starts_in_the_same_step() {
     for seed in [357_991_417_125_760, 357_991_417_128_348, 357_991_417_155_808, 356_768_342_421_520]
     {

@@ -186,7 +186,10 @@ impl Oracle {
             if !stop.is_fully_undone && stop.has_successor(&heads) {
                 stop.is_undone |= self.is_undone(history, &stop, &stop.suspects, &heads);
                 let newest = ReleaseId { own: heads[stop.origin], global: heads[GLOBAL] };
-                let is_committed_again = history.files(newest) == history.files(stop.release);
+                // Rotating the key leaves the stopped plaintexts in place.
+                let differences = history.files(newest) ^ history.files(stop.release);
+                let stopped = history.files(stop.release) ^ history.files(stop.base);
+                let is_committed_again = differences & (stopped | !history.keys()) == 0;
                 stop.is_fully_undone =
                     !is_committed_again && self.is_undone(history, &stop, &stop.pushes, &heads);
                 if stop.is_fully_undone {
