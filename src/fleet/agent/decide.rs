@@ -33,10 +33,12 @@ impl AgentRun {
         }
 
         let (target, outcome) = self.target(memory, files);
-        let target = self.detour(memory, current, target).unwrap_or(target);
-        // Files that were committed on this node are checked out already, but have not passed its check.
+        let target = self.detour(memory, files, target).unwrap_or(target);
+        // Files that were committed on this node are checked out already, but have not passed its check. They
+        // need a trial, which takes a server.
         let must_adopt = !is_installed
             && is_usable
+            && !(self.request.is_offline && memory.is_new(files, current))
             && (must_reload || self.must_load_local_commit(files, outcome));
         let is_changing = (target != current || must_adopt) && !self.blocked.contains(&target);
         // Leaving a bad release needs neither a baseline nor a trial, which could only return to it.
@@ -49,8 +51,10 @@ impl AgentRun {
         if has_mail_server && self.is_healthy.is_none() {
             return AgentAction::CheckHealth;
         }
-        // The stable release may be the cure, but a candidate needs a mail server that works.
-        if (!is_changing || self.is_unproven(target))
+        // The stable release may be the cure, but a candidate needs a mail server that works. No files cure a dead
+        // one, so it is restarted before new ones, which then get a trial.
+        let is_dead_before_update = self.has_reload_failed && memory.is_new(files, target);
+        if (!is_changing || self.is_unproven(target) || is_dead_before_update)
             && let Some(action) = self.next_recovery_measure(memory, current, target)
         {
             return action;
@@ -60,6 +64,13 @@ impl AgentRun {
             let has_baseline = has_mail_server && self.is_healthy == Some(true);
             let handover = if has_baseline { Handover::Trial } else { Handover::Direct };
             return self.install_action(memory, files, target, handover);
+        }
+        // With no other files to start from, the interrupted trial of a stable release is repeated in place.
+        let is_deferred_here = outcome == AgentOutcome::Deferred(current)
+            && memory.interrupted.contains(&current)
+            && self.blocked.is_empty();
+        if is_deferred_here && self.is_healthy == Some(true) && !self.is_unproven(current) {
+            return self.install_action(memory, files, current, Handover::Trial);
         }
 
         AgentAction::Done(self.blocked_release().map_or(outcome, AgentOutcome::Blocked))
@@ -76,18 +87,28 @@ impl AgentRun {
         }
     }
 
-    /// The release to return to if the node has to leave its files and cannot apply `target`. It needs neither a server
-    /// nor disk space.
+    /// The release to return to before the node can go on to `target`.
     fn detour(
         &self,
         memory: &AgentMemory,
-        current: ReleaseId,
+        files: &impl NodeFiles,
         target: ReleaseId,
     ) -> Option<ReleaseId> {
-        let is_needed = self.must_leave(memory, current)
-            && memory.is_recovering
-            && self.blocked.contains(&target);
-        memory.last_stable.filter(|release| is_needed && self.is_usable(memory, *release))
+        let is_usable = |release: &ReleaseId| self.is_usable(memory, *release);
+        if self.blocked.contains(&target) {
+            // This revert needs neither a server nor disk space.
+            let is_needed = self.must_leave(memory, files.current()) && memory.is_recovering;
+            return memory.last_stable.filter(|release| is_needed && is_usable(release));
+        }
+        if !memory.must_recover_before(files, target) || self.runs_own_configuration(memory) {
+            return None;
+        }
+        let earlier = [memory.installed_unless_reverting(), memory.last_stable];
+        earlier
+            .into_iter()
+            .flatten()
+            .filter(is_usable)
+            .find(|release| !self.blocked.contains(release))
     }
 
     /// The next stronger measure, if a revert is blocked or has not made the mail server healthy. Local edits stay until
@@ -172,7 +193,9 @@ impl AgentRun {
         if self.request.is_offline {
             return true;
         }
-        if self.is_new_without_waves(memory, target) || self.is_untried_undo(memory, files, target)
+        if memory.is_new(files, target)
+            || self.is_new_without_waves(memory, target)
+            || self.is_revert_with_restart(memory, files, target)
         {
             return false;
         }
@@ -327,9 +350,9 @@ impl AgentRun {
             && ![memory.installed, memory.last_stable].contains(&Some(release))
     }
 
-    /// Whether the way back from a working candidate needs a trial. Other files than the last stable ones may have
-    /// stopped working since they were replaced, and even those may no longer start.
-    fn is_untried_undo(
+    /// Whether the way back from a working candidate includes a restart. That needs a trial, because even the last
+    /// stable files may no longer start.
+    fn is_revert_with_restart(
         &self,
         memory: &AgentMemory,
         files: &impl NodeFiles,
@@ -339,17 +362,14 @@ impl AgentRun {
         let is_working = memory.installed == Some(current)
             && !memory.reload_pending
             && !self.has_failed(memory, current);
-        let has_other_files =
-            || files.is_newer(release, current) && !memory.has_worked(files, release);
         let needs_restart = || {
             memory.may_have_restarted && files.may_need_restart(current, release)
                 || memory.restores_options(files, release)
         };
-        let has_way_back = memory.last_stable.is_some_and(|stable| self.is_usable(memory, stable));
         is_working
-            && has_way_back
             && release == self.assignment.stable.id()
-            && (has_other_files() || self.request.can_restart && needs_restart())
+            && self.request.can_restart
+            && needs_restart()
     }
 
     /// Whether this run still has to reload the mail server. A reload that has failed stays pending, but repeating
@@ -363,14 +383,18 @@ impl AgentRun {
         !self.is_usable(memory, current) || self.would_reload_unchecked(memory, current)
     }
 
-    /// Whether the node has to leave the checked-out files, and knows no release to change to.
-    pub(super) fn has_nowhere_to_go(&self, memory: &AgentMemory, files: &impl NodeFiles) -> bool {
+    /// Whether the node has to revert, and knows no release to revert to.
+    pub(super) fn is_stranded(&self, memory: &AgentMemory, files: &impl NodeFiles) -> bool {
         let current = files.current();
         let (destination, outcome) = self.target(memory, files);
         let has_stable = memory.last_stable.is_some_and(|stable| self.is_usable(memory, stable));
         // With this outcome, the files are a local commit that the node is about to adopt.
         let may_stay = outcome == AgentOutcome::Current || !self.must_leave(memory, current);
-        destination == current && !may_stay && !has_stable
+        let is_stuck = destination == current && !may_stay;
+        // A stop sends the node straight to the stable release.
+        let needs_detour =
+            !self.assignment.is_stopped && memory.must_recover_before(files, destination);
+        !has_stable && (is_stuck || needs_detour)
     }
 
     /// Whether a pending reload would load checked-out files that the agent has not installed.

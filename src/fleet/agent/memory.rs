@@ -37,6 +37,11 @@ pub struct AgentMemory {
     /// A release that serves as `last_stable` although it is not stable, because the node has no other way back.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_resort: Option<ReleaseId>,
+    /// The release that the mail server ran when the last trial began, or else the one that the node was bootstrapped
+    /// with. It becomes the `last_resort` if the node needs one. `None` once it has failed, and after an installation
+    /// without a trial.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub before_trial: Option<ReleaseId>,
     /// Whether the mail server may be running other files than the checked-out ones, and has to reload.
     pub reload_pending: bool,
     /// The release whose trial has failed or was interrupted, if nothing has been handed to the mail server since.
@@ -100,7 +105,11 @@ impl AgentMemory {
     /// The memory of a node that has just been bootstrapped. Its mail server loads `current` when it starts.
     pub fn bootstrapped(current: ReleaseId, assignment: Option<(&str, &Assignment)>) -> Self {
         let Some((subcluster, assignment)) = assignment else {
-            return Self { last_stable: Some(current), ..Self::default() };
+            return Self {
+                last_stable: Some(current),
+                before_trial: Some(current),
+                ..Self::default()
+            };
         };
         Self {
             seen: Some(SeenAssignment {
@@ -111,6 +120,7 @@ impl AgentMemory {
             // Earlier stops are not about the files that the node starts with.
             reverted_at: assignment.reverted_at,
             last_stable: (assignment.stable.id() == current).then_some(current),
+            before_trial: Some(current),
             ..Self::default()
         }
     }
@@ -192,6 +202,22 @@ impl AgentMemory {
             let has_failed = self.failures.iter().any(|failed| failed.release == accepted);
             !has_failed && files.has_same_files(accepted, release)
         })
+    }
+
+    /// Whether changing to `release` is an update to files that have not worked on this node, rather than a revert.
+    pub(super) fn is_new(&self, files: &impl NodeFiles, release: ReleaseId) -> bool {
+        !is_older(files, release, self.installed.unwrap_or(files.current()))
+            && ![self.installed, self.last_stable].contains(&Some(release))
+            && !self.has_worked(files, release)
+    }
+
+    /// Whether an unsuccessful trial has left the mail server unhealthy, so that the new `release` would get no trial.
+    pub(super) fn must_recover_before(&self, files: &impl NodeFiles, release: ReleaseId) -> bool {
+        self.is_unhealthy_since_trial() && self.is_new(files, release)
+    }
+
+    pub(super) fn is_unhealthy_since_trial(&self) -> bool {
+        self.unsuccessful_trial.is_some() && self.health == NodeHealth::Unhealthy
     }
 
     /// Whether the node has been told to leave its files, and `release` has the stable ones that it ran before.
@@ -337,10 +363,8 @@ impl AgentMemory {
 
     /// Like [`Self::restores_options`], for an older release to which the node returns without being told to.
     pub(super) fn reverts_options(&self, files: &impl NodeFiles, release: ReleaseId) -> bool {
-        let is_older = self
-            .installed
-            .is_some_and(|left| files.is_newer(left, release) && !files.is_newer(release, left));
-        is_older && self.has_earlier_options(files, release)
+        self.installed.is_some_and(|left| is_older(files, release, left))
+            && self.has_earlier_options(files, release)
     }
 
     fn has_earlier_options(&self, files: &impl NodeFiles, release: ReleaseId) -> bool {
@@ -371,6 +395,9 @@ impl AgentMemory {
     /// Records the start of a trial. Assumes the worst, because this is what the next run finds if the node crashes
     /// during the trial.
     pub(super) fn begin_trial(&mut self, release: ReleaseId) {
+        // If the first trial has failed, nothing is installed, and the node knows no better files than those.
+        let failed = self.unsuccessful_trial.filter(|tried| !self.interrupted.contains(tried));
+        self.before_trial = self.installed.or(self.before_trial).or(failed);
         self.trial = Some(release);
         self.reload_pending = true;
     }
@@ -381,14 +408,14 @@ impl AgentMemory {
         self.health = NodeHealth::Unknown;
     }
 
-    /// Makes the installed release the way back after an unsuccessful trial. It may have been stopped, or may have
-    /// failed earlier, but the mail server was healthy before the trial.
-    pub(super) fn keep_installed_as_last_resort(&mut self) {
-        let Some(installed) = self.installed else { return };
-        self.clear_failures_of(installed);
-        self.withdrawn.take_if(|withdrawn| *withdrawn == installed);
-        self.last_stable = Some(installed);
-        self.last_resort = Some(installed);
+    /// Makes the release from before the last trial the way back. It may have been stopped, or may have failed
+    /// earlier, but the mail server was healthy with it.
+    pub(super) fn use_last_resort(&mut self) {
+        let Some(release) = self.before_trial else { return };
+        self.clear_failures_of(release);
+        self.withdrawn.take_if(|withdrawn| *withdrawn == release);
+        self.last_stable = Some(release);
+        self.last_resort = Some(release);
     }
 
     /// Drops every record that `release` has failed or was interrupted.
@@ -419,4 +446,9 @@ impl AgentMemory {
         self.past_failures.extend(self.failures.extract_if(.., is_resolved));
         keep_last(&mut self.past_failures, MAX_FAILURES);
     }
+}
+
+/// Whether `release` is behind `other` in one repository, and ahead of it in neither.
+fn is_older(files: &impl NodeFiles, release: ReleaseId, other: ReleaseId) -> bool {
+    files.is_newer(other, release) && !files.is_newer(release, other)
 }

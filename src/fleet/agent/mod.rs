@@ -221,7 +221,7 @@ impl AgentRun {
                     self.record_mail_server_failure(memory, current);
                 }
                 self.record_health(memory, files, succeeded);
-                self.keep_installed_if_stranded(memory, files);
+                self.use_last_resort_if_stranded(memory, files);
                 return;
             }
             AgentAction::Reload { .. } => return self.record_reload(memory, succeeded),
@@ -261,16 +261,14 @@ impl AgentRun {
                 self.is_healthy = None;
                 self.has_reload_failed = false;
                 self.keep_candidate_if_last_resort(memory, files, release);
-                self.keep_installed_if_stranded(memory, files);
+                self.use_last_resort_if_stranded(memory, files);
             }
             ActionResult::Rejected => {
                 self.record_failure(memory, release);
                 // A rejected release that stays checked out is a local commit. Leaving it takes a reload, which
                 // also loads any uncommitted edits, and those may harm the mail server.
                 memory.is_recovering |= is_trial && release == current;
-                if memory.installed != Some(release) {
-                    self.keep_installed_if_stranded(memory, files);
-                }
+                self.use_last_resort_if_stranded(memory, files);
             }
             // These actions never return `Succeeded`.
             ActionResult::Blocked | ActionResult::Succeeded => self.blocked.push(release),
@@ -293,25 +291,27 @@ impl AgentRun {
             && memory.installed == current
             && memory.last_stable.is_some_and(is_ruled_out)
         {
-            memory.keep_installed_as_last_resort();
+            memory.use_last_resort();
         } else if memory.last_stable == current && memory.restores_options(files, failed) {
             // The undone release had become stable, so it is the way back already.
             memory.last_resort = current;
         }
     }
 
-    /// Makes the installed release the way back, if the mail server would otherwise keep the files of an unsuccessful
-    /// trial.
-    fn keep_installed_if_stranded(&self, memory: &mut AgentMemory, files: &impl NodeFiles) {
-        let Some(tried) = memory.unsuccessful_trial else { return };
+    /// Makes the release from before the last trial the way back, if the node needs one and has no other.
+    fn use_last_resort_if_stranded(&self, memory: &mut AgentMemory, files: &impl NodeFiles) {
+        let Some(previous) = memory.before_trial else { return };
+        let Some(loaded) = memory.unsuccessful_trial.or(memory.installed) else { return };
+        if loaded == previous || self.runs_own_configuration(memory) {
+            return;
+        }
         // A crash may be a coincidence, which is no reason to give stopped files to a healthy mail server.
-        let is_harmed = self.is_healthy == Some(false) || self.has_failed(memory, tried);
-        let is_proven = memory.installed_unless_reverting().is_some_and(|installed| {
-            self.is_usable(memory, installed)
-                && !files.is_newer(installed, self.assignment.stable.id())
-        });
-        if (is_harmed || is_proven) && self.has_nowhere_to_go(memory, files) {
-            memory.keep_installed_as_last_resort();
+        let is_harmed = memory.is_unhealthy_since_trial() || self.has_failed(memory, loaded);
+        let is_proven = memory.installed_unless_reverting() == Some(previous)
+            && self.is_usable(memory, previous)
+            && !files.is_newer(previous, self.assignment.stable.id());
+        if (is_harmed || is_proven) && self.is_stranded(memory, files) {
+            memory.use_last_resort();
         }
     }
 
@@ -369,12 +369,17 @@ impl AgentRun {
             && memory.health == NodeHealth::Unhealthy
             && !memory.is_down_since_trial(files, &self.assignment, release);
 
+        // The mail server may start with these files, although it did not with the previous ones.
+        if before.installed != Some(release) {
+            self.measures.retain(|measure| *measure != AgentAction::Restart);
+        }
         memory.note_restart_options(files, release);
         memory.recovery_runs = 0;
         memory.awaits_mail_server |= !self.request.has_mail_server && memory.installed.is_none();
         memory.installed = Some(release);
         memory.withdrawn = None;
         memory.unsuccessful_trial = None;
+        memory.before_trial.take_if(|_| !is_trial);
         memory.clear_failures_of(release);
         // Returning to an older release does not resolve a failure.
         if is_trial || !self.request.has_mail_server {
@@ -395,6 +400,7 @@ impl AgentRun {
         let is_stable = release == stable.id() && kind != AssignmentKind::Newest;
         let attempt = if is_stable { EVERY_ATTEMPT } else { attempt };
         memory.clear_failures_of(release);
+        memory.before_trial.take_if(|previous| *previous == release);
         memory.failures.push(FailedRelease { release, attempt, generation });
         keep_last(&mut memory.failures, MAX_FAILURES);
     }
@@ -721,7 +727,7 @@ mod tests {
         let mut memory = AgentMemory::bootstrapped(release(1).id(), None);
         memory.installed = Some(release(2).id());
         memory.health = NodeHealth::Healthy;
-        memory.trial = Some(release(3).id());
+        memory.begin_trial(release(3).id());
         memory
     }
 
@@ -849,7 +855,8 @@ mod tests {
         let mut memory = AgentMemory::default();
         let trial =
             AgentAction::Install { release: stable.id(), is_trial: true, may_restart: false };
-        let steps = [HEALTHY, (trial, ActionResult::Failed)];
+        let unhealthy = (AgentAction::CheckHealth, ActionResult::Failed);
+        let steps = [HEALTHY, (trial, ActionResult::Failed), unhealthy];
         let action = update(&mut memory, release(1), assignment_of(stable), &steps);
         assert_eq!(action, AgentAction::Adopt { is_trial: false, may_restart: false });
     }
@@ -915,6 +922,7 @@ mod tests {
         for (interrupted, health, expected) in cases {
             let mut memory = AgentMemory {
                 installed: Some(stopped.id()),
+                before_trial: Some(stopped.id()),
                 withdrawn: Some(stopped.id()),
                 trial: Some(assigned.id()),
                 interrupted,
@@ -927,11 +935,37 @@ mod tests {
     }
 
     #[test]
+    fn stable_release_that_has_failed_does_not_replace_a_candidate_that_works() {
+        let stable = release(1);
+        let wave_of = |revision| Assignment { release: release(revision), ..assignment_of(stable) };
+        let adopt = AgentAction::Adopt { is_trial: true, may_restart: false };
+        let passes = [HEALTHY, (adopt, ActionResult::Installed { needs_reload: false })];
+        let mut memory = AgentMemory::bootstrapped(stable.id(), None);
+        update(
+            &mut memory,
+            stable,
+            assignment_of(stable),
+            &[HEALTHY, (adopt, ActionResult::Failed)],
+        );
+        update(&mut memory, release(2), wave_of(2), &passes);
+
+        let stop = Assignment { reverted_at: 1, is_stopped: true, ..assignment_of(stable) };
+        let after_stop = update(&mut memory.clone(), release(2), stop, &[HEALTHY]);
+        assert_eq!(after_stop, AgentAction::Done(AgentOutcome::Failed(stable.id())));
+
+        update(&mut memory, release(3), wave_of(3), &passes);
+        let unhealthy = (AgentAction::CheckHealth, ActionResult::Failed);
+        let after_failure = update(&mut memory, release(3), wave_of(3), &[unhealthy]);
+        assert_eq!(after_failure, revert_to(release(2)));
+    }
+
+    #[test]
     fn interrupted_revert_is_repeated_once_the_last_resort_is_healthy() {
         let stable = release(1);
         let stopped = release(2);
         let mut memory = AgentMemory {
             installed: Some(stopped.id()),
+            before_trial: Some(stopped.id()),
             withdrawn: Some(stopped.id()),
             trial: Some(stable.id()),
             health: NodeHealth::Healthy,
@@ -1001,6 +1035,7 @@ mod tests {
         let files = CheckedOut(release(2).id());
         let mut memory = AgentMemory {
             installed: Some(files.current()),
+            before_trial: Some(files.current()),
             withdrawn: Some(files.current()),
             trial: Some(stable.id()),
             ..AgentMemory::bootstrapped(stable.id(), None)
@@ -1052,6 +1087,7 @@ mod tests {
         let local_commit = release(2);
         let mut memory = AgentMemory {
             installed: Some(installed.id()),
+            before_trial: Some(installed.id()),
             trial: Some(local_commit.id()),
             ..AgentMemory::default()
         };

@@ -9,6 +9,7 @@ use crate::fixture::{Clone, Server, eventually, private_mounts, succeeds, text};
 use crate::machine::{ECCFG, HealthyPeer, Machine};
 
 const WAVES: &str = "rollout { waves = ( \"100%\" ) bake = 600 }";
+const KILL_AGENT: &str = "kill -KILL $AGENT";
 
 /// A reload reads the `*.txt` files into `loaded`, and words in them have effects. While `writing` exists, the disk
 /// fills up during each check and reload.
@@ -37,6 +38,12 @@ struct Site {
 
 impl Site {
     fn new(settings: &str) -> Self {
+        let site = Self::before_first_pull(settings);
+        succeeds(site.pull());
+        site
+    }
+
+    fn before_first_pull(settings: &str) -> Self {
         let server = Server::start();
         let clone = server.git().clone_of("default");
         clone.write("a.txt", "a1\n");
@@ -49,7 +56,6 @@ impl Site {
         site.use_commands(&["reload", "health", "restart"]);
         site.poison("bad");
         site.reload_by_hand();
-        succeeds(site.pull());
         site
     }
 
@@ -73,6 +79,16 @@ impl Site {
 
     fn pull(&self) -> Output {
         self.node.eccfg(&["pull", "--auto"]).env_remove("ECCFG_RELOAD").output().unwrap()
+    }
+
+    /// Runs a pull whose reload is this shell command. In it, `$AGENT` is the process ID of eccfg.
+    fn pull_with_reload(&self, reload: &str) {
+        let script = r#"AGENT=$$ exec "$0" --root "$PWD" pull --auto"#;
+        let mut command = Command::new("sh");
+        command.args(["-c", script, ECCFG]).current_dir(&self.node.root);
+        let output =
+            command.env("ECCFG_PROBE", "off").env("ECCFG_RELOAD", reload).output().unwrap();
+        assert!(!output.status.success(), "{}", text(&output));
     }
 
     /// Commits a word to `a.txt`, and returns the output of the pull that loads it.
@@ -392,4 +408,44 @@ fn retried_revert_does_not_load_a_new_draft_that_the_check_rejects() {
     assert_eq!(site.loads("invalid"), 0, "{printed}");
     assert_eq!(site.loaded(), "a1 b1", "{printed}");
     assert_eq!(site.set_aside("b.txt"), ["invalid\n"]);
+}
+
+#[test]
+fn node_whose_first_trial_was_unsuccessful_reverts_the_next_bad_release() {
+    for settings in ["", WAVES] {
+        for reload in ["false", KILL_AGENT] {
+            let site = Site::before_first_pull(settings);
+            site.pull_with_reload(reload);
+
+            let printed = site.deploy("refused");
+
+            assert_eq!(site.loaded(), "a1 b1", "{settings}, {reload}: {printed}");
+        }
+    }
+}
+
+#[test]
+fn interrupted_first_trial_is_repeated() {
+    let site = Site::before_first_pull(WAVES);
+    site.pull_with_reload(KILL_AGENT);
+
+    succeeds(site.pull());
+
+    assert_eq!(site.loads("a1"), 2);
+}
+
+#[test]
+fn mail_server_that_starts_only_with_a_fix_is_restarted_in_the_same_pull() {
+    let site = Site::new("");
+    let _peer = HealthyPeer::of(&site.server);
+    site.use_commands(&["reload", "health"]);
+    site.deploy("crash");
+    let script = MAIL_SERVER.replace("rm -f down", "grep -q fix opt/*/*/etc/conf/a.txt && rm down");
+    fs::write(site.node.root.join("mail-server"), script).unwrap();
+    site.use_commands(&["reload", "health", "restart"]);
+    site.clone.push_file("a.txt", "fix\n");
+
+    let printed = text(&site.pull());
+
+    assert_eq!(site.loaded(), "fix b1", "{printed}");
 }

@@ -171,6 +171,7 @@ fn initial_state(
     // A revert does not check its files again, so invalid ones must not become its target.
     if !is_valid {
         state.memory.last_stable = None;
+        state.memory.before_trial = None;
     }
     Ok(state)
 }

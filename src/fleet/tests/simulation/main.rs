@@ -468,6 +468,24 @@ fn healthy_node_does_not_return_to_a_stopped_release_after_a_crash_in_its_revert
 }
 
 #[test]
+fn crashed_node_without_a_way_back_obeys_a_stop_without_a_detour() {
+    let seed = 410_651_543_478_485;
+    explore(seed..seed + 1, Scenario::draw);
+}
+
+#[test]
+fn blocked_revert_does_not_fall_back_on_another_stopped_release() {
+    let seed = 410_651_543_514_723;
+    explore(seed..seed + 1, Scenario::draw);
+}
+
+#[test]
+fn failed_trial_returns_to_stable_files_that_have_failed_once() {
+    let seed = 757_918_496_521_525;
+    explore(seed..seed + 1, Scenario::draw);
+}
+
+#[test]
 #[ignore = "takes minutes in an optimized build; run `.ci/extended simulation`"]
 fn rules_hold_in_many_scenarios() {
     let count = number_from("ECCONFIGD_SIMULATION_SCENARIOS");

@@ -84,11 +84,13 @@ pub(super) struct NodeFacts {
     restarted_with: ChangeSet,
     /// The release that has passed its trial, as long as the mail server runs it.
     tried: Option<ReleaseId>,
+    /// The release with which the mail server was healthy before the last trial.
+    before_trial: Option<ReleaseId>,
     /// Releases that must not be loaded before a retry.
     failed: Vec<ReleaseId>,
     interrupted: Vec<ReleaseId>,
-    /// The last release whose trial a crash has left without a result, until it is installed.
-    cut_short: Option<ReleaseId>,
+    /// The releases that have failed, or whose trial a crash has left without a result, until they are installed.
+    unsuccessful: Vec<ReleaseId>,
     /// The failure that the report has to show.
     unresolved: Option<ReleaseId>,
     /// Releases that the agent has had any reason to avoid.
@@ -128,9 +130,10 @@ impl NodeFacts {
             has_booted_with_other_files: false,
             restarted_with: 0,
             tried: None,
+            before_trial: None,
             failed: Vec::new(),
             interrupted: Vec::new(),
-            cut_short: None,
+            unsuccessful: Vec::new(),
             unresolved: None,
             struggles: Vec::new(),
             was_blocked: false,
@@ -153,6 +156,22 @@ impl NodeFacts {
 
     fn allow_retries(&mut self) {
         (self.failed, self.interrupted, self.unresolved, self.failure) = Default::default();
+    }
+
+    /// Without another way back, rule 19 outweighs rule 17: a mail server that has been harmed may return to the files
+    /// with which it was healthy before the trial.
+    fn allow_last_resort(&mut self, release: ReleaseId, load: Load) {
+        if load.is_trial {
+            self.before_trial = self.healthy_with.last().copied().filter(|other| *other != release);
+        }
+        let is_harmed = !load.was_healthy || self.harmful.is_some();
+        let has_way_back =
+            self.safe.is_some_and(|safe| safe != release && !self.unsuccessful.contains(&safe));
+        if self.before_trial == Some(release) && is_harmed && !has_way_back {
+            self.before_trial = None;
+            self.failed.retain(|failed| *failed != release);
+            self.interrupted.retain(|interrupted| *interrupted != release);
+        }
     }
 
     fn grant(&mut self, release: ReleaseId, view: u64) {
@@ -180,6 +199,7 @@ impl NodeFacts {
     fn fail(&mut self, release: ReleaseId, now: Millis) {
         self.struggle(release);
         self.failed.push(release);
+        self.unsuccessful.push(release);
         self.interrupted.retain(|interrupted| *interrupted != release);
         (self.unresolved, self.blamed_at) = (Some(release), now);
         self.fail_wave(release, Rule::AlwaysWatched);
@@ -295,6 +315,7 @@ impl Oracle {
         let record = &mut self.nodes[node.index];
         let Some((assignment, view)) = record.assigned.clone() else { return };
         let describe = |what: &str| format!("{name} loaded {}, {what}", history.numbered(release));
+        record.allow_last_resort(release, load);
         let has_failed = record.failed.contains(&release);
         let is_hasty =
             record.interrupted.contains(&release) && !(load.was_healthy && load.is_trial);
@@ -312,10 +333,9 @@ impl Oracle {
             self.proven[node.spec.subcluster].contains(failed)
                 && options(*failed) != options(release)
         };
-        // After a crash in a trial, rule 17 can forbid the stable release too.
-        let is_stranded = !load.was_healthy
-            && record.cut_short.is_some()
-            && record.has_struggled_with(assignment.stable.id());
+        // Rule 17 can forbid the stable release too.
+        let is_stranded =
+            !load.was_healthy && record.unsuccessful.contains(&assignment.stable.id());
         let is_last_resort = is_stranded || record.struggles.iter().any(has_failed_to_start);
         let is_way_back = is_way_back || !load.is_trial && has_worked && is_last_resort;
         (record.has_booted, record.is_on_trial) = (false, load.is_trial);
@@ -417,7 +437,7 @@ impl Oracle {
                     history.is_newer(release, *failed) || !history.is_newer(*failed, release)
                 });
                 record.interrupted.retain(|interrupted| *interrupted != release);
-                record.cut_short.take_if(|cut_short| *cut_short == release);
+                record.unsuccessful.retain(|unsuccessful| *unsuccessful != release);
                 // A recovery has removed the conflict that blocked this release earlier in the run.
                 record.failure.take_if(|failure| {
                     failure.rule == Rule::UnhealthyIsNotOk && failure.release == release
@@ -451,7 +471,7 @@ impl Oracle {
         record.has_crashed = true;
         // The agent cannot tell whether the trial reached the mail server, so it must not blame the previous release.
         if node.memory.trial.is_some() {
-            record.cut_short = node.memory.trial;
+            record.unsuccessful.extend(node.memory.trial);
             record.struggles.extend(record.tried.take());
         }
     }
