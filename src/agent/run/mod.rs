@@ -174,7 +174,8 @@ pub fn execute(
     }
     let assigned = response.assignment.release.id();
     let mut failures = state.memory.failures.iter().chain(&state.memory.past_failures);
-    let can_retry = failures.any(|failed| failed.release == assigned);
+    let can_retry = failures.any(|failed| failed.release == assigned)
+        || state.memory.interrupted.contains(&assigned);
     if update.mode.retries_rejected && response.assignment.is_stopped && !can_retry {
         let subcluster = &working_copy.own_checkout().subcluster;
         return Err(Error::refused(

@@ -435,6 +435,20 @@ fn interrupted_first_trial_is_repeated() {
 }
 
 #[test]
+fn interrupted_stable_release_can_be_retried_during_a_stop() {
+    let site = Site::before_first_pull(WAVES);
+    site.pull_with_reload(KILL_AGENT);
+    site.poison("a1");
+    let printed = text(&site.pull());
+    assert!(printed.contains("eccfg pull --retry"), "{printed}");
+    site.clone.push_file("a.txt", "a2\n");
+    site.node.ok("rollout abort");
+    site.poison("bad");
+
+    site.node.ok("pull --retry");
+}
+
+#[test]
 fn mail_server_that_starts_only_with_a_fix_is_restarted_in_the_same_pull() {
     let site = Site::new("");
     let _peer = HealthyPeer::of(&site.server);
