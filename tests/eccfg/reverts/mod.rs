@@ -463,3 +463,15 @@ fn mail_server_that_starts_only_with_a_fix_is_restarted_in_the_same_pull() {
 
     assert_eq!(site.loaded(), "fix b1", "{printed}");
 }
+
+#[test]
+fn node_that_joins_during_a_wave_starts_with_the_stable_release() {
+    let site = Site::new(WAVES);
+    site.deploy("a2");
+
+    let node = Machine::named(&site.server, "mta2");
+
+    assert_eq!(node.read("a.txt"), "a1\n");
+    node.ok("pull");
+    assert_eq!(node.read("a.txt"), "a2\n");
+}

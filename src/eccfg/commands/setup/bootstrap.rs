@@ -341,8 +341,8 @@ fn subcluster(options: &BootstrapOptions, boot: Option<&ClusterBoot>) -> String 
     options.clustername.clone().or(configured).unwrap_or_else(|| DEFAULT_SUBCLUSTER.to_owned())
 }
 
-/// Fetches the revision assigned to this node and plans the first checkout. Existing files count as local changes. If
-/// they conflict with the server's files, the conflicts are printed and nothing is changed.
+/// Fetches the release that this node starts with, and plans the first checkout. Existing files count as local
+/// changes. If they conflict with the server's files, the conflicts are printed and nothing is changed.
 ///
 /// # Errors
 /// [`Error::Refused`] if files conflict, or another [`Error`] if the fetch fails.
@@ -364,7 +364,12 @@ fn plan_first_checkout(
     };
     let release = head_release(working_copy, remote.address(), &heads)?;
     let assignment = heads.into_iter().find_map(|head| head.assignment);
-    let release = assignment.as_ref().map_or(release, |assignment| assignment.release);
+    let release = match &assignment {
+        Some(assignment) if assignment.kind == AssignmentKind::Held => assignment.release,
+        // A candidate would get no trial from other files, and the node could not prepare its revert.
+        Some(assignment) => assignment.stable,
+        None => release,
+    };
     let commits = commits_of(working_copy, release.id());
     // A server that was set up again too may have an unrelated history.
     for (checkout, &commit) in working_copy.checkouts.iter().zip(&commits) {
