@@ -14,7 +14,8 @@ mod decide;
 mod memory;
 
 use ecconfigd_api::{
-    Assignment, AssignmentKind, FailedRelease, HandledAssignment, NodeHealth, Obstacle, ReleaseId,
+    Assignment, AssignmentKind, FailedRelease, HandledAssignment, NodeHealth, Obstacle, Release,
+    ReleaseId,
 };
 
 use crate::keep_last;
@@ -28,6 +29,12 @@ const MAX_FAILURES: usize = 100;
 const MAX_RECOVERY_RUNS: u8 = 3;
 /// [`FailedRelease::attempt`] of a stable release. `eccfg rollout retry` is about a candidate, and does not retry it.
 const EVERY_ATTEMPT: u32 = u32::MAX;
+
+/// The release that a new node checks out. A candidate would get no trial from other files, and the node could not
+/// prepare its revert.
+pub fn first_release(assignment: &Assignment) -> Release {
+    if assignment.kind == AssignmentKind::Held { assignment.release } else { assignment.stable }
+}
 
 /// The node's working copy, as the caller finds it before each action.
 pub trait NodeFiles {
@@ -567,7 +574,7 @@ impl AgentRun {
 
 #[cfg(test)]
 mod tests {
-    use ecconfigd_api::{NumberedCommit, Release, UpdateMethod};
+    use ecconfigd_api::{NumberedCommit, UpdateMethod};
     use ecconfigd_git::protocol::Id;
 
     use super::*;

@@ -11,7 +11,7 @@ use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_client as client;
 use ecconfigd_client::Remote;
-use ecconfigd_fleet::agent::AgentMemory;
+use ecconfigd_fleet::agent::{AgentMemory, first_release};
 use ecconfigd_momentum::{Address, ClusterBoot};
 use ecconfigd_worktree::{
     GLOBAL, MergeStrategy, SVN, TreeValidator, UpdatePlan, Validators, WorkingCopy,
@@ -364,12 +364,7 @@ fn plan_first_checkout(
     };
     let release = head_release(working_copy, remote.address(), &heads)?;
     let assignment = heads.into_iter().find_map(|head| head.assignment);
-    let release = match &assignment {
-        Some(assignment) if assignment.kind == AssignmentKind::Held => assignment.release,
-        // A candidate would get no trial from other files, and the node could not prepare its revert.
-        Some(assignment) => assignment.stable,
-        None => release,
-    };
+    let release = assignment.as_ref().map_or(release, first_release);
     let commits = commits_of(working_copy, release.id());
     // A server that was set up again too may have an unrelated history.
     for (checkout, &commit) in working_copy.checkouts.iter().zip(&commits) {

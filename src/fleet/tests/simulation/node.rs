@@ -3,7 +3,7 @@
 use ecconfigd_api::{Assignment, ReleaseId};
 use ecconfigd_fleet::agent::{
     ActionResult, AgentAction, AgentMemory, AgentOutcome, AgentRequest, AgentRun, NodeFiles,
-    StaleAssignment,
+    StaleAssignment, first_release,
 };
 
 use super::history::{ChangeSet, CommitGraph};
@@ -113,7 +113,7 @@ impl NodeFiles for Files<'_> {
 impl Node {
     /// Bootstraps a node. Its mail server starts with [`Self::boot`].
     pub fn new(index: usize, spec: NodeSpec, assignment: &Assignment) -> Self {
-        let current = assignment.release.id();
+        let current = first_release(assignment).id();
         Self {
             index,
             name: spec.name(index),
