@@ -391,9 +391,9 @@ impl AgentRun {
         // With this outcome, the files are a local commit that the node is about to adopt.
         let may_stay = outcome == AgentOutcome::Current || !self.must_leave(memory, current);
         let is_stuck = destination == current && !may_stay;
-        // A stop sends the node straight to the stable release.
-        let needs_detour =
-            !self.assignment.is_stopped && memory.must_recover_before(files, destination);
+        // A stop sends the node straight back, even if the stable release has changed in the other repository.
+        let goes_back = self.assignment.is_stopped || files.is_newer(current, destination);
+        let needs_detour = !goes_back && memory.must_recover_before(files, destination);
         !has_stable && (is_stuck || needs_detour)
     }
 

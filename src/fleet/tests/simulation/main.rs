@@ -469,8 +469,9 @@ fn healthy_node_does_not_return_to_a_stopped_release_after_a_crash_in_its_revert
 
 #[test]
 fn crashed_node_without_a_way_back_obeys_a_stop_without_a_detour() {
-    let seed = 410_651_543_478_485;
-    explore(seed..seed + 1, Scenario::draw);
+    for seed in [410_651_543_478_485, 722_782_150_204_265] {
+        explore(seed..seed + 1, Scenario::draw);
+    }
 }
 
 #[test]
