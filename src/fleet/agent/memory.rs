@@ -405,6 +405,8 @@ impl AgentMemory {
     /// Notes that the trial of `release` has failed or was interrupted. The health check before it no longer counts.
     pub(super) fn note_unsuccessful_trial(&mut self, release: ReleaseId) {
         self.unsuccessful_trial = Some(release);
+        // A trial starts from a healthy mail server, so an earlier outage does not explain the harm.
+        self.was_unhealthy = false;
         self.health = NodeHealth::Unknown;
     }
 

@@ -487,6 +487,12 @@ fn failed_trial_returns_to_stable_files_that_have_failed_once() {
 }
 
 #[test]
+fn mail_server_that_a_trial_has_killed_is_restarted_despite_an_earlier_outage() {
+    let seed = 722_782_150_266_011;
+    explore(seed..seed + 1, Scenario::draw);
+}
+
+#[test]
 #[ignore = "takes minutes in an optimized build; run `.ci/extended simulation`"]
 fn rules_hold_in_many_scenarios() {
     let count = number_from("ECCONFIGD_SIMULATION_SCENARIOS");
