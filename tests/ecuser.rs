@@ -314,7 +314,7 @@ mod init_script {
         install -d -o ecuser -g ecuser /var/log/ecelerity
         log=/var/log/ecelerity/ecconfigd.log
         init() {
-            sh "$SOURCES/compat/init.d/ecconfigd" "$@"
+            sh "$init_script" "$@"
         }
     "#;
 
@@ -324,7 +324,7 @@ mod init_script {
             r#"{SETUP}
             echo "EXTRA_ARGS='--log-level 5'
                 cut -d ' ' -f 7 /proc/self/stat >>/var/log/ecelerity/terminals" >"$etc/environment"
-            script --quiet --return --command "sh '$SOURCES/compat/init.d/ecconfigd' start" /dev/null
+            script --quiet --return --command "sh '$init_script' start" /dev/null
             test "$(sort -u /var/log/ecelerity/terminals)" = 0
             pid=$(cat /run/ecconfigd.pid)
             grep -q '^Uid:.977' "/proc/$pid/status"
@@ -369,7 +369,7 @@ mod init_script {
             until [ "$(readlink "/proc/$roots/exe")" = "$sbin/ecconfigd" ]; do sleep 0.1; done
             for text in "$roots" "$roots 1" ../proc/$roots -1; do
                 echo "$text" >/run/ecconfigd.pid
-                timeout 2 sh "$SOURCES/compat/init.d/ecconfigd" stop || true
+                timeout 2 sh "$init_script" stop || true
                 kill -0 "$roots"
             done
             kill "$roots""#

@@ -1,6 +1,8 @@
 # The preamble of every script in these tests. It runs as root in its own namespaces, and sets up a host
 # with the package (from $PROGRAMS and $SOURCES) and the accounts ecuser and other.
 set -eu
+# The mounts below hide a checkout in one of their directories, so open it first.
+exec {programs}<"$PROGRAMS" {sources}<"$SOURCES"
 mount -t tmpfs -o mode=0755 none /srv
 for file in passwd group; do
     grep -v '^ecuser:\|^other:' "/etc/$file" >"/srv/$file"
@@ -16,12 +18,15 @@ done
 etc=/opt/msys/ecelerity/etc
 sbin=/opt/msys/ecelerity/sbin
 bin=/opt/msys/ecelerity/bin
+init_script=/opt/init.d/ecconfigd
 mkdir -p "$sbin" "$bin" /var/log
 # Normally created by systemd-tmpfiles.
 install -d -m 1775 -o root -g ecuser "$etc"
 install -d -m 0755 -o ecuser -g ecuser /var/ecconfigd
-cp "$PROGRAMS/ecconfigd" "$sbin"
-cp "$PROGRAMS/eccfg" "$PROGRAMS/create_ssl_cert" "$bin"
+cp "/dev/fd/$programs/ecconfigd" "$sbin"
+cp "/dev/fd/$programs/eccfg" "/dev/fd/$programs/create_ssl_cert" "$bin"
+install -D "/dev/fd/$sources/compat/init.d/ecconfigd" "$init_script"
+exec {programs}<&- {sources}<&-
 ip link set lo up
 
 as() { # ACCOUNT COMMAND…
