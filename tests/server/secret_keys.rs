@@ -206,6 +206,27 @@ fn link_to_an_ordinary_file_never_comes_to_lead_to_a_secret() {
 }
 
 #[test]
+fn target_of_a_link_can_be_edited_but_not_replaced() {
+    let server = Server::start();
+    let clone = server.git().clone_of("default");
+    let directory = clone.path.join("texts");
+    let target = directory.join("footer");
+    symlink("texts/footer", clone.path.join("footer")).unwrap();
+    clone.write("texts/header", "unrelated");
+    clone.push_file("texts/footer", "first");
+    clone.push_file("texts/footer", "second");
+
+    let reason = r#""footer" is a symbolic link to "texts/footer""#;
+    fs::remove_file(&target).unwrap();
+    symlink("header", &target).unwrap();
+    assert_rejected(&clone, "boot", reason);
+
+    fs::rename(&directory, clone.path.join("moved")).unwrap();
+    symlink("moved", &directory).unwrap();
+    assert_rejected(&clone, "boot", reason);
+}
+
+#[test]
 fn writer_of_a_whole_subcluster_cannot_give_a_secret_of_global_another_name() {
     let server = Server::start();
     let create = ["passwd", "--create", "--force", "--role", "administrator", "lists"];
