@@ -193,11 +193,12 @@ fn exposure_of(repository: &Repository, file: &VisitedFile<'_>) -> Result<Option
 /// Whether the link at `path` leads straight to a file in `root`. A plaintext is in no tree, a directory can get a
 /// secret later, and only the node knows where another link or a path outside the repository leads.
 fn leads_to_ordinary_file(root: &Tree<'_>, path: &str, target: &[u8]) -> bool {
-    direct_target(path, target).is_some_and(|target| has_ordinary_file(root, &target))
+    let Some(target) = direct_target(path, target) else { return false };
+    root.get_path(target.as_ref()).is_ok_and(|entry| is_ordinary_file(&entry))
 }
 
-fn has_ordinary_file(root: &Tree<'_>, path: &str) -> bool {
-    root.get_path(path.as_ref()).is_ok_and(|entry| !is_tree(&entry) && !is_link(&entry))
+fn is_ordinary_file(entry: &TreeEntry<'_>) -> bool {
+    !is_tree(entry) && !is_link(entry)
 }
 
 /// The path in the repository that the link at `path` names, if that follows from their text alone.
@@ -236,10 +237,7 @@ pub fn check_existing_links(
             let new_root = repository.find_commit(new)?.tree()?;
             // Comparing backward visits what the step removes.
             walker.between(new, old, &mut |file| {
-                if is_tree(file.entry)
-                    || is_link(file.entry)
-                    || has_ordinary_file(&new_root, file.path)
-                {
+                if !is_ordinary_file(file.entry) || file.counterpart.is_some_and(is_ordinary_file) {
                     return Ok(());
                 }
                 let by_target = match &mut links {

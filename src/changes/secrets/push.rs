@@ -54,7 +54,7 @@ pub fn check_push(
 }
 
 fn check_without_key(subcluster: &Subcluster, file: &VisitedFile<'_>) -> Result<(), Error> {
-    if !file.is_secret() || !file.is_added {
+    if !file.is_secret() || !file.is_added() {
         return Ok(());
     }
     let reason = format!("is named like a secret, but subcluster {} has no key", subcluster.name());

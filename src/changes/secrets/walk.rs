@@ -87,11 +87,17 @@ pub(super) struct VisitedFile<'a> {
     pub(super) root: &'a Tree<'a>,
     /// The directory that contains it.
     pub(super) siblings: &'a Tree<'a>,
-    /// Whether no file had this path before.
-    pub(super) is_added: bool,
+    /// What the other commit has at this path. Looking it up from the root would read its directory again for each file
+    /// whenever other requests fill libgit2's shared cache.
+    pub(super) counterpart: Option<&'a TreeEntry<'a>>,
 }
 
 impl VisitedFile<'_> {
+    /// Whether no file had this path before.
+    pub(super) fn is_added(&self) -> bool {
+        self.counterpart.is_none_or(is_tree)
+    }
+
     pub(super) fn is_secret(&self) -> bool {
         !is_tree(self.entry) && secret_path::decrypted(self.entry.name_bytes()).is_some()
     }
@@ -153,13 +159,12 @@ impl<'r> ChangeWalker<'r> {
                 return Err(RepositoryError::BadPack(reason.into()).into());
             }
             let path = format!("{dir}{}", String::from_utf8_lossy(entry.name_bytes()));
-            let is_added = before.as_ref().is_none_or(is_tree);
             visit(&VisitedFile {
                 path: &path,
                 entry: &entry,
                 root,
                 siblings: &siblings,
-                is_added,
+                counterpart: before.as_ref(),
             })?;
             if is_tree(&entry) {
                 let before = before.filter(is_tree).map(|before| before.id());
