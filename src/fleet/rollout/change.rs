@@ -80,7 +80,8 @@ pub struct StopId {
     /// See [`ecconfigd_api::RolloutStop::change`].
     pub change: Id,
     /// Distinguishes the stops of one change, so that consent to retry one does not apply to a later one.
-    pub attempt: u32,
+    #[serde(rename = "attempt")]
+    pub generation: u64,
 }
 
 /// A change whose commits are on `boot`.
@@ -300,7 +301,7 @@ mod tests {
                 "revert" => options.reverts = vec![Id::ZERO],
                 "retry" => {
                     options.retries =
-                        Some(StopId { subcluster: GLOBAL.into(), change: Id::ZERO, attempt: 0 })
+                        Some(StopId { subcluster: GLOBAL.into(), change: Id::ZERO, generation: 0 })
                 }
                 bake => options.plan.get_or_insert_default().bake = Some(bake.parse().unwrap()),
             }

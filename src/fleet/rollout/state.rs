@@ -226,8 +226,9 @@ pub(crate) enum Stage {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Stop {
     pub(crate) details: RolloutStop,
-    /// [`RolloutState::attempt`] at the time of the stop.
-    pub(crate) attempt: u32,
+    /// [`RolloutState::generation`] at the time of the stop. Every retry of a stop increments that.
+    #[serde(rename = "attempt")]
+    pub(crate) generation: u64,
     /// The number of waves in the plan.
     pub(crate) waves: usize,
     /// What the subcluster that has this copy was rolling out of its own repository.

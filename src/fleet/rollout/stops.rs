@@ -156,7 +156,7 @@ fn store_stop(
     let mut id_in_origin = common_id;
     for holder in &holders {
         let own_change = newest_own_change(draft, ended, holder);
-        let attempt = draft.states.get(holder).map_or(0, |state| state.attempt);
+        let generation = draft.states.get(holder).map_or(0, |state| state.generation);
         let Some(track) = draft.track_mut(holder) else { continue };
         // A copy that also holds back own changes is named after the newest of them, so that a retry by the common ID
         // cannot release them.
@@ -169,7 +169,7 @@ fn store_stop(
         }
         track.stops.push(Stop {
             details: RolloutStop { change, ..details.clone() },
-            attempt,
+            generation,
             waves: planned_waves,
             own: ended.get(holder).unwrap_or(&track.stable).own.commit,
             is_shared: is_shared && !(scope.is_late && holder == origin),
@@ -425,7 +425,7 @@ pub fn stop_ids(states: &RolloutStates, name: &str) -> impl Iterator<Item = Stop
     stops_in(states, name).map(|stop| StopId {
         subcluster: name.to_owned(),
         change: stop.details.change,
-        attempt: stop.attempt,
+        generation: stop.generation,
     })
 }
 
@@ -449,7 +449,7 @@ fn stops_in<'a>(states: &'a RolloutStates, name: &str) -> impl Iterator<Item = &
 
 fn named_stop<'a>(states: &'a RolloutStates, named: &StopId) -> Option<&'a Stop> {
     stops_in(states, &named.subcluster)
-        .find(|stop| stop.details.change == named.change && stop.attempt == named.attempt)
+        .find(|stop| stop.details.change == named.change && stop.generation == named.generation)
 }
 
 /// Ends a stop, and lets nodes try the releases again that have failed on them.
