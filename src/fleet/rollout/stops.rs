@@ -464,8 +464,11 @@ pub(super) fn retry(draft: &mut Draft<'_>, named: &StopId) {
         }
         // A new attempt cancels the nodes' earlier failures, which a change to `global` may have caused in any
         // subcluster. But a rollout in progress is not what was retried, so its failures still count.
-        if is_holder || ends_global_stop && !state.is_rolling_out() {
+        let starts_attempt = (is_holder || ends_global_stop) && !state.is_rolling_out();
+        if starts_attempt {
             state.attempt += 1;
+        }
+        if starts_attempt || is_holder {
             state.start_generation();
         }
     }

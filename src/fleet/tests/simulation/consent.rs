@@ -3,6 +3,7 @@
 use ecconfigd_api::RolloutAction::{Abort, Pause, Promote, Resume, Retry};
 use ecconfigd_api::RolloutPhase::{Complete, Frozen, Paused, Running, Stopped};
 use ecconfigd_api::{RolloutOutcome, RolloutPhase, UpdateMethod};
+use ecconfigd_fleet::rollout::stop_ids;
 
 use super::SECOND;
 use super::decisions::{EAST, Fleet, LAB, LATER, WEST};
@@ -185,6 +186,51 @@ fn without_waves_silence_stops_a_rollout_only_after_the_nodes_have_fetched_it() 
     fleet.wait(LATER).then(Step::Node(4, NodeStep::LoseReports(1000))).change(LAB, 0).wait(LATER);
     fleet.expect(LAB, Stopped, &[(2, 2)]);
     fleet.control(LAB, Retry).expect(LAB, RolloutPhase::None, &[(3, 2)]);
+}
+
+/// A release for all of `east` has failed on node 0, which is no majority until node 1 misses its deadline. A joint
+/// change arrives `seconds` after it and waits behind it, and `west` stops that change.
+fn undecided_failure_and_stop(seconds: u64) -> Fleet {
+    let mut fleet = Fleet::new();
+    fleet.then(Step::Node(1, NodeStep::PowerOff(1000)));
+    fleet.commit(EAST, 0, Impact::FailsAtOnce, Pace::Now).wait(seconds);
+    let joint = CommitSpec { global: Some(good(GLOBAL, 2).edit), ..good(EAST, 1) };
+    fleet.then(Step::Commit(joint)).control(WEST, Abort);
+    fleet
+}
+
+#[test]
+fn retry_of_another_stop_does_not_cancel_the_failures_of_a_rollout_in_progress() {
+    // In each case, node 0 could not report a second failure before node 1 misses its deadline.
+    let cases =
+        [(65, None), (20, Some(NodeStep::PowerOff(1000))), (20, Some(NodeStep::Sicken(1000)))];
+    for (seconds, trouble) in cases {
+        let mut fleet = undecided_failure_and_stop(seconds);
+        if let Some(trouble) = trouble {
+            fleet.then(Step::Node(0, trouble));
+        }
+        assert_eq!(fleet.0.phase(EAST), Running);
+
+        fleet.then(Step::Commit(CommitSpec { retries: true, ..good(EAST, 1) })).wait(LATER);
+
+        let stable = fleet.0.servers.view.states["east"].stable().unwrap();
+        assert_eq!((fleet.0.phase(EAST), stable.own.revision), (Stopped, 1), "{trouble:?}");
+        assert!(fleet.0.oracle.violation.is_none());
+    }
+}
+
+#[test]
+fn change_that_stops_again_during_another_rollout_gets_a_new_stop_id() {
+    let stops_of_east =
+        |fleet: &Fleet| stop_ids(&fleet.0.servers.view.states, "east").collect::<Vec<_>>();
+    let mut fleet = undecided_failure_and_stop(20);
+    let first = stops_of_east(&fleet);
+
+    fleet.control(WEST, Retry).control(WEST, Abort);
+
+    let second = stops_of_east(&fleet);
+    assert_eq!(second[0].change, first[0].change);
+    assert_ne!(second, first);
 }
 
 #[test]
