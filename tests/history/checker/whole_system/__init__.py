@@ -74,8 +74,9 @@ def _run_rounds(site, args):
     for number in range(rounds):
         if number % ROUNDS_PER_CLUSTER == 0 and site.backups:
             _report("restoring the whole cluster from a backup")
+            before_restore = {node.name: node.active() for node in site.nodes}
             backups.restore_cluster(site, rng.choice(list(site.backups)))
-            checkpoint.settle(site)
+            checkpoint.settle(site, before_restore)
             checkpoint.repair(site, operators)
             site.transcript.write(site.directory / "transcript.jsonl")
             site.transcript = Transcript()

@@ -13,9 +13,12 @@ TIMEOUT = 330
 USUAL_TIME = 40
 
 
-def settle(site):
-    """Without anybody's help, each rollout ends or says whom it waits for, and each status matches the mail servers."""
-    _eventually("without faults", lambda: list(_differences(site, must_be_complete=False)))
+def settle(site, before_restore=None):
+    """Without anybody's help, each rollout ends or says whom it waits for, and each status matches the mail servers.
+
+    After a restore of the cluster, `before_restore` has the markers that each node was running, by its name.
+    """
+    _eventually("without faults", lambda: list(_differences(site, must_be_complete=False, before_restore=before_restore)))
     site.transcript.close_unknown()
 
 
@@ -63,7 +66,7 @@ def _eventually(when, find_problems):
         time.sleep(1)
 
 
-def _differences(site, must_be_complete):
+def _differences(site, must_be_complete, before_restore=None):
     first = site.members[0]
     statuses = {subcluster: site.rollout(first, subcluster) for subcluster in SUBCLUSTERS}
     keys = site.get("read", first, "/node-keys?consistent")
@@ -90,12 +93,13 @@ def _differences(site, must_be_complete):
             yield f"{len(listings)} members list {node.name} {len(rows)} times"
         else:
             comparison = _Comparison(node, site.edits[node.name], histories)
+            is_unchanged_by_restore = before_restore and before_restore[node.name] == node.active()
             for row in rows:
                 yield from comparison.with_row(row)
                 if must_be_complete:
                     yield from comparison.with_newest(row)
                 elif not row["held"]:
-                    yield from comparison.with_rollout(statuses[node.subcluster], row)
+                    yield from comparison.with_rollout(statuses[node.subcluster], row, is_unchanged_by_restore)
 
 
 def _awaits_a_person(status, statuses):
@@ -125,13 +129,16 @@ class _Comparison:
         if row["health"] == ("healthy" if markers.bad(self.active) else "unhealthy"):
             yield f"{self.name} is shown as {row['health']}, with the bad changes {list(markers.bad(self.active))}"
 
-    def with_rollout(self, status, row):
+    def with_rollout(self, status, row, is_unchanged_by_restore):
         revisions = [status["stable"][half]["revision"] for half in ("own", GLOBAL)]
         stable = self._markers(revisions)
         if unproven := markers.bad(self.active) - stable:
             yield f"{self.name} has not reverted {unproven}"
         difference = stable ^ self.active
         if row["state"] == "failed":
+            # If it has rejected the restored release, it keeps one that is newer than the backup.
+            if is_unchanged_by_restore:
+                return
             # It may have rejected the stable release too, and then runs an earlier one.
             earlier = [history[number].markers for history, last in zip(self.histories, revisions) for number in range(1, last + 1)]
             difference = set(self.active).difference(*earlier)
