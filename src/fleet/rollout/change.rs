@@ -80,6 +80,7 @@ pub struct StopId {
     /// See [`ecconfigd_api::RolloutStop::change`].
     pub change: Id,
     /// Distinguishes the stops of one change, so that consent to retry one does not apply to a later one.
+    // The stored name is part of the cluster format.
     #[serde(rename = "attempt")]
     pub generation: u64,
 }

@@ -227,6 +227,7 @@ pub(crate) enum Stage {
 pub(crate) struct Stop {
     pub(crate) details: RolloutStop,
     /// [`RolloutState::generation`] at the time of the stop. Every retry of a stop increments that.
+    // The stored name is part of the cluster format.
     #[serde(rename = "attempt")]
     pub(crate) generation: u64,
     /// The number of waves in the plan.
