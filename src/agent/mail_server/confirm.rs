@@ -351,8 +351,8 @@ pub struct MailServerTrial<'a> {
     pub method: LoadMethod,
     pub time_limit: Duration,
     pub baseline: Option<ProbeBaseline>,
-    /// If so, a full disk says nothing about the new files.
-    pub was_disk_full: bool,
+    /// Whether the files can pass although the disk is full afterwards.
+    pub tolerates_full_disk: bool,
 }
 
 impl TreeValidator for MailServerTrial<'_> {
@@ -363,7 +363,7 @@ impl TreeValidator for MailServerTrial<'_> {
         let paths = self.mail_server.context.host.working_copy_paths();
         // Files that fill the disk fail their trial, because the node could not fetch a fix for them.
         if let Ok(paths) = paths
-            && !self.was_disk_full
+            && !self.tolerates_full_disk
             && paths.is_disk_full()
         {
             let output =

@@ -111,7 +111,7 @@ pub(super) fn try_without_edits(run: &mut Execution<'_>) -> Result<ActionResult,
         method: LoadMethod::restart_if(restarts),
         time_limit,
         baseline: None,
-        was_disk_full: run.events.uses_reserve,
+        tolerates_full_disk: reserve::is_full_disk_unrelated(run, current),
     };
     let outcome =
         update_without(run, current, &edits, Validators { staged: None, live: &[&trial] });

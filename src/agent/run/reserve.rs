@@ -4,10 +4,12 @@
 
 use std::path::Path;
 
+use ecconfigd_api::ReleaseId;
 use ecconfigd_fleet::agent::AgentAction;
 use ecconfigd_worktree::{TreeRejection, TreeValidator, Validators, WorkingCopyPaths};
 
 use super::Execution;
+use crate::assignment::CheckedOutFiles;
 
 /// Reserves disk space before new files go live, or frees some for the fetch of a revert.
 pub(super) fn before_action(run: &mut Execution<'_>, action: AgentAction) {
@@ -29,6 +31,13 @@ pub(super) fn before_action(run: &mut Execution<'_>, action: AgentAction) {
     } else if let Err(error) = paths.reserve_space() {
         tracing::debug!("cannot reserve disk space: {error}");
     }
+}
+
+/// Whether a full disk after the trial of `release` would say nothing about it, because space was short before or its
+/// files have worked on this node. Blaming it would rule out the node's way back.
+pub(super) fn is_full_disk_unrelated(run: &Execution<'_>, release: ReleaseId) -> bool {
+    let files = CheckedOutFiles::new(run.working_copy, run.current);
+    run.events.uses_reserve || run.state.memory.has_worked(&files, release)
 }
 
 /// Runs an update of the files. If the action uses the reserve, frees some before the update and some after its check.

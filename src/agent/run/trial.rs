@@ -6,7 +6,7 @@
 use ecconfigd_api::ReleaseId;
 use ecconfigd_worktree::{RejectedBy, UpdateOutcome, UpdatedFiles};
 
-use super::{Execution, probe, recovery};
+use super::{Execution, probe, recovery, reserve};
 use crate::mail_server::confirm::{LoadMethod, MailServerTrial};
 use crate::mail_server::restart::{self, PendingRestart};
 use crate::{AgentEvent, Error};
@@ -98,7 +98,7 @@ pub(super) fn prepare<'a>(
         method: LoadMethod::restart_if(restart_on_revert.is_some()),
         time_limit: run.time_limit(),
         baseline: run.events.baseline.clone(),
-        was_disk_full: run.events.uses_reserve,
+        tolerates_full_disk: reserve::is_full_disk_unrelated(run, release),
     };
     // Stored first, so that the revert after a crash restarts the mail server too.
     let replaced = if trial.method == LoadMethod::Restart {

@@ -269,6 +269,26 @@ fn change_that_fills_the_disk_is_reverted_and_remembered() {
 }
 
 #[test]
+fn disk_that_fills_during_a_revert_does_not_rule_out_the_stable_release() {
+    let site = Site::new(WAVES);
+    site.deploy("a2");
+    site.clone.push_file("a.txt", "bad\n");
+    eventually("the second candidate is assigned", || {
+        site.node.ok("rollout").contains("revision 4")
+    });
+    // The failed trial returns to the first candidate, from which the stable release gets a trial too. There is plenty
+    // of space until the mail server loads that.
+    let script = r#"
+        mount -o remount,size=64m opt || exit
+        export ECCFG_RELOAD="sh $PWD/mail-server; ! grep -q a1 $PWD/loaded || cat /dev/zero >$PWD/opt/flood || true"
+        pull
+    "#;
+    let Some(printed) = site.on_small_disk(script) else { return };
+    assert_eq!(site.loads("bad"), 1, "{printed}");
+    assert_eq!(site.loaded(), "a1 b1", "{printed}");
+}
+
+#[test]
 fn candidate_is_reverted_on_a_full_disk_without_a_server() {
     let mut site = Site::new(WAVES);
     site.deploy("a2");
