@@ -37,7 +37,10 @@ pub(super) fn before_action(run: &mut Execution<'_>, action: AgentAction) {
 /// files have worked on this node. Blaming it would rule out the node's way back.
 pub(super) fn is_full_disk_unrelated(run: &Execution<'_>, release: ReleaseId) -> bool {
     let files = CheckedOutFiles::new(run.working_copy, run.current);
-    run.events.uses_reserve || run.state.memory.has_worked(&files, release)
+    let memory = &run.state.memory;
+    // A new node takes its first release for a way back before the mail server has loaded it.
+    let has_worked = memory.installed.is_some() && memory.has_worked(&files, release);
+    run.events.uses_reserve || has_worked
 }
 
 /// Runs an update of the files. If the action uses the reserve, frees some before the update and some after its check.

@@ -10,6 +10,10 @@ use crate::machine::{ECCFG, HealthyPeer, Machine};
 
 const WAVES: &str = "rollout { waves = ( \"100%\" ) bake = 600 }";
 const KILL_AGENT: &str = "kill -KILL $AGENT";
+/// For [`Site::on_small_disk`]: leaves plenty of space until the mail server loads `a1`, and none afterwards.
+const FLOOD_ON_A1: &str = r#"
+    mount -o remount,size=16m opt || exit
+    export ECCFG_RELOAD="cd $PWD; sh ./mail-server; ! grep -q a1 loaded || cat /dev/zero >opt/flood || true""#;
 
 /// A reload reads the `*.txt` files into `loaded`, and words in them have effects. While `writing` exists, the disk
 /// fills up during each check and reload.
@@ -276,16 +280,19 @@ fn disk_that_fills_during_a_revert_does_not_rule_out_the_stable_release() {
     eventually("the second candidate is assigned", || {
         site.node.ok("rollout").contains("revision 4")
     });
-    // The failed trial returns to the first candidate, from which the stable release gets a trial too. There is plenty
-    // of space until the mail server loads that.
-    let script = r#"
-        mount -o remount,size=64m opt || exit
-        export ECCFG_RELOAD="sh $PWD/mail-server; ! grep -q a1 $PWD/loaded || cat /dev/zero >$PWD/opt/flood || true"
-        pull
-    "#;
-    let Some(printed) = site.on_small_disk(script) else { return };
+    // The failed trial returns to the first candidate, from which the stable release gets a trial too.
+    let script = format!("{FLOOD_ON_A1}; pull; rm opt/flood && echo flooded; pull");
+    let Some(printed) = site.on_small_disk(&script) else { return };
     assert_eq!(site.loads("bad"), 1, "{printed}");
     assert_eq!(site.loaded(), "a1 b1", "{printed}");
+    assert!(printed.contains("flooded") && !printed.contains("revision 2 failed"), "{printed}");
+}
+
+#[test]
+fn first_release_that_fills_the_disk_fails_its_trial() {
+    let site = Site::before_first_pull("");
+    let Some(printed) = site.on_small_disk(&format!("{FLOOD_ON_A1}; pull")) else { return };
+    assert!(printed.contains("is full after the reload"), "{printed}");
 }
 
 #[test]
