@@ -9,6 +9,7 @@ import collections
 import datetime
 import json
 import math
+import re
 import time
 
 from history import REJECTED
@@ -352,10 +353,17 @@ class Oracle:
             self.checked["successful waits"] += 1
             history = self.histories[wait.subcluster]
             [marker] = history[int(wait.target)].markers - history[int(wait.target) - 1].markers
-            for node in self.site.nodes_of(wait.subcluster):
-                is_exempt = self._may_not_count(node, self.change_of[marker].start, wait.end)
-                if not is_exempt and self.arrivals[node].get(marker, math.inf) > wait.end:
-                    yield f"{wait} succeeded before {node.name} had loaded {marker}: {wait.response['stderr']}"
+            printed = wait.response["stderr"]
+            nodes = self.site.nodes_of(wait.subcluster)
+            late = [node for node in nodes if self.arrivals[node].get(marker, math.inf) > wait.end]
+            # It only warns about an unreachable member, and leaves the nodes that report there out of its count.
+            if "warning: no response from" in printed:
+                counted = int(re.search(r"is complete \((\d+) of", printed)[1])
+                if counted <= len(nodes) - len(late):
+                    continue
+            for node in late:
+                if not self._may_not_count(node, self.change_of[marker].start, wait.end):
+                    yield f"{wait} succeeded before {node.name} had loaded {marker}: {printed}"
 
     def secrets_stay_secret(self):
         for request in self.transcript.requests:
