@@ -236,6 +236,10 @@ class Oracle:
             is_shared = stop["release"][GLOBAL] != stop["base"][GLOBAL]
             retries = [retry for retry in self._retries() if is_shared or retry.subcluster == name]
             until = _first_start(retries, seen.start)
+            # Other subclusters show the stop too. A retry there releases its change to `global`, but not the origin's own.
+            first_seen = min(status.start for status in statuses if _is_same_stop(status.response.get("stop"), stop))
+            if _any_between([retry for retry in retries if retry.subcluster != name], first_seen, seen.start):
+                stopped = markers.of_repository(stopped, name)
             # An undo of an undo brings a change back as a new one.
             stopped = {marker for marker in stopped if not self._has_returned(marker)}
             later = {marker for marker, change in self.change_of.items() if change.start > seen.end}
@@ -382,6 +386,11 @@ def _due(change):
     if "at" not in change.options:
         return None
     return datetime.datetime.fromisoformat(change.options["at"]).timestamp() - time.time() + now() - CLOCK_ERROR
+
+
+def _is_same_stop(shown, stop):
+    """`change` is left out, because it depends on the subcluster whose status shows the stop."""
+    return shown is not None and all(shown[field] == stop[field] for field in ("subcluster", "release", "time"))
 
 
 def _any_between(requests, start, end):
