@@ -495,14 +495,8 @@ fn mail_server_that_a_trial_has_killed_is_restarted_despite_an_earlier_outage() 
 #[test]
 #[ignore = "takes minutes in an optimized build; run `.ci/extended simulation`"]
 fn rules_hold_in_many_scenarios() {
-    const FULL_RUN: u64 = 100_000;
     let count = number_from("ECCONFIGD_SIMULATION_SCENARIOS");
-    let count = count.unwrap_or(if cfg!(debug_assertions) { 2000 } else { FULL_RUN });
-    let first = number_from("ECCONFIGD_TEST_SEED").unwrap_or(0) << 20;
-    // The rarest situations are close to their minimum, so a smaller random sample would miss it by chance.
-    if count >= FULL_RUN {
-        explore_and_check_coverage(first, count);
-    } else {
-        explore(first..first + count, Scenario::draw);
-    }
+    // The rarest situations are close to their minimum, so a smaller random sample would often miss it by chance.
+    let count = count.unwrap_or(if cfg!(debug_assertions) { 20_000 } else { 100_000 });
+    explore_and_check_coverage(number_from("ECCONFIGD_TEST_SEED").unwrap_or(0) << 20, count);
 }
