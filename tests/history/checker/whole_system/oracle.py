@@ -311,12 +311,18 @@ class Oracle:
             loads = self._recent_loads(node)
             faults = self._possible(["node fault"], target=node.name)
             full_disks = [fault for fault in faults if fault.command == "fill-disk"]
+            kills = [fault for fault in faults if fault.command == "kill"]
             kept_since = dict(self.arrivals[node])
             failed = set()
             for previous, load in zip(loads, loads[1:]):
                 # Guarantee 17: a change that has failed for a full disk counts only from its next arrival.
                 kept_since |= dict.fromkeys(failed & load.markers, load.time)
                 failed -= load.markers
+                # So does one whose trial may have been interrupted twice, which the agent records as a failure.
+                for marker in (load.markers - previous.markers) & kept_since.keys():
+                    interruptions = [kill for kill in kills if kept_since[marker] <= kill.start <= load.time]
+                    if len(interruptions) >= 2:
+                        kept_since[marker] = load.time
                 if any(fault.start <= load.time <= fault.end for fault in full_disks):
                     failed |= previous.markers - load.markers
                 for marker in (previous.markers - load.markers - self.site.edits[node.name]) & newest:
