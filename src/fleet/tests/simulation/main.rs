@@ -461,6 +461,13 @@ fn crashed_node_returns_to_the_stopped_release_if_the_stable_one_has_failed() {
 }
 
 #[test]
+fn node_reloads_its_last_resort_after_a_crash() {
+    for seed in [660_039_495_847_246, 660_039_495_856_038] {
+        explore(seed..seed + 1, Scenario::draw);
+    }
+}
+
+#[test]
 fn healthy_node_does_not_return_to_a_stopped_release_after_a_crash_in_its_revert() {
     for seed in [523_028_643_490_992, 523_028_643_502_489] {
         explore(seed..seed + 1, Scenario::draw);

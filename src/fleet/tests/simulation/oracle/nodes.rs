@@ -86,6 +86,8 @@ pub(super) struct NodeFacts {
     tried: Option<ReleaseId>,
     /// The release with which the mail server was healthy before the last trial.
     before_trial: Option<ReleaseId>,
+    /// The release that an unhealthy node has loaded because the stable one had failed, until another is installed.
+    last_resort: Option<ReleaseId>,
     /// Releases that must not be loaded before a retry.
     failed: Vec<ReleaseId>,
     interrupted: Vec<ReleaseId>,
@@ -131,6 +133,7 @@ impl NodeFacts {
             restarted_with: 0,
             tried: None,
             before_trial: None,
+            last_resort: None,
             failed: Vec::new(),
             interrupted: Vec::new(),
             unsuccessful: Vec::new(),
@@ -334,8 +337,11 @@ impl Oracle {
                 && options(*failed) != options(release)
         };
         // Rule 17 can forbid the stable release too.
-        let is_stranded =
-            !load.was_healthy && record.unsuccessful.contains(&assignment.stable.id());
+        let is_needed = !load.was_healthy || record.last_resort == Some(release);
+        let is_stranded = is_needed && record.unsuccessful.contains(&assignment.stable.id());
+        if is_stranded && !load.is_trial {
+            record.last_resort = Some(release);
+        }
         let is_last_resort = is_stranded || record.struggles.iter().any(has_failed_to_start);
         let is_way_back = is_way_back || !load.is_trial && has_worked && is_last_resort;
         (record.has_booted, record.is_on_trial) = (false, load.is_trial);
@@ -438,6 +444,7 @@ impl Oracle {
                 });
                 record.interrupted.retain(|interrupted| *interrupted != release);
                 record.unsuccessful.retain(|unsuccessful| *unsuccessful != release);
+                record.last_resort.take_if(|last_resort| *last_resort != release);
                 // A recovery has removed the conflict that blocked this release earlier in the run.
                 record.failure.take_if(|failure| {
                     failure.rule == Rule::UnhealthyIsNotOk && failure.release == release
