@@ -3,6 +3,7 @@
 import re
 from unittest import TestCase
 
+from browser import Browser
 from servers import Server, until
 
 
@@ -40,6 +41,20 @@ class Sessions(TestCase):
                    roll_back(token, Cookie=cookie, Sec_Fetch_Site="same-site")]
         self.assertEqual(rejected, [403] * 4)
         self.assertEqual(roll_back(token, Cookie=cookie), 303)
+
+    def test_ten_tabs_stay_up_to_date(self):
+        """A browser opens at most six connections to a server, so not every tab can keep an event stream."""
+        browser = Browser(self.addCleanup, self.server).log_in("admin")
+        browser.set_page_load_timeout(20)
+        for _ in range(9):
+            browser.switch_to.new_window("tab")
+            browser.open("/")
+        self.server.commit("default", {"a": "a"})
+        for tab in browser.window_handles:
+            browser.switch_to.window(tab)
+            until("the tab shows the commit", lambda: "r2" in browser.text)
+            until("only this tab has an event stream",
+                  lambda: "\necconfigd_waiting 1\n" in self.server.request("/metrics").text)
 
     def test_login_never_redirects_to_another_site(self):
         for wanted in ["//example.com/", "https://example.com/console/", "/\\example.com", "example.com"]:

@@ -6,6 +6,7 @@ const live = document.getElementById("live");
 let shown = main.innerHTML;
 let since = new Date();
 let isBusy = false;
+let events;
 
 // Do not replace the content while the user is filling in a form or selecting text.
 function isInUse() {
@@ -49,7 +50,16 @@ async function refresh() {
   setTimeout(() => (isBusy = false), 500);
 }
 
+// A browser opens at most six connections to a server, and each event stream occupies one.
+function listenWhileVisible() {
+  events?.close();
+  if (document.hidden) return;
+  events = new EventSource("/console/events");
+  events.onmessage = refresh;
+}
+
 live.hidden = false;
 setInterval(refresh, 5000);
 document.addEventListener("visibilitychange", refresh);
-new EventSource("/console/events").onmessage = refresh;
+document.addEventListener("visibilitychange", listenWhileVisible);
+listenWhileVisible();
