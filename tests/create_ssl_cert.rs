@@ -361,9 +361,9 @@ fn curl_and_git_trust_the_certificate_by_name_and_by_address() {
     let trusted = prefix.certificate();
     for host in ["localhost", "127.0.0.1"] {
         let url = format!("https://{host}:{port}/");
-        let curl = ["curl", "--silent", "--show-error", "--http1.1", "--cacert"];
+        let curl = ["curl", "--silent", "--show-error", "--cacert"];
         succeeded(&client(&curl, &trusted, &[&url]));
-        let git = ["git", "-c", "http.version=HTTP/1.1", "-c"];
+        let git = ["git", "-c"];
         let mut option = std::ffi::OsString::from("http.sslCAInfo=");
         option.push(&trusted);
         let refs = succeeded(&client(&git, option.as_ref(), &["ls-remote", &url]));

@@ -56,10 +56,7 @@ pub(crate) struct BrowsedLocation<'a> {
 impl Visit {
     pub(crate) fn new<B>(console: &Console, visitor: Visitor, request: &Request<B>) -> Self {
         let host = request.headers().get(HOST).and_then(|host| host.to_str().ok());
-        let host = host
-            .or(request.uri().authority().map(|authority| authority.as_str()))
-            .unwrap_or("HOST")
-            .to_owned();
+        let host = host.unwrap_or("HOST").to_owned();
         let parameters = Parameters::of_query(request.uri());
         Self {
             app: console.app.clone(),

@@ -192,7 +192,6 @@ impl From<ecconfigd_http::Error> for Error {
     fn from(error: ecconfigd_http::Error) -> Self {
         match error {
             ecconfigd_http::Error::Busy => Self::Busy,
-            ecconfigd_http::Error::TooManyLogins => Self::TooManyLogins,
             ecconfigd_http::Error::Panicked => Self::Panicked,
         }
     }

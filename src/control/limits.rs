@@ -180,7 +180,6 @@ mod tests {
     /// The worst-case memory use that the limits allow.
     const MEMORY: &[(&str, usize)] = &[
         ("connections", MAX_CONNECTIONS as usize * CONNECTION_BYTES),
-        ("unauthenticated connections", MAX_UNAUTHENTICATED * UNAUTHENTICATED_BYTES),
         ("requests", MAX_REQUESTS_IN_MEMORY),
         ("bodies", MAX_BODIES_IN_MEMORY),
         ("chunks being spooled", MAX_CONCURRENT_WRITES * (256 << 10)),
@@ -199,7 +198,7 @@ mod tests {
         ("most recently validated files", MAX_SITE_BYTES + MAX_DIRECTORY_BYTES),
         ("sizes of trees", MAX_TREE_SIZE_CACHE_BYTES),
         ("responses", MAX_RESPONSE_BYTES),
-        ("small responses", MAX_SMALL_RESPONSE_BYTES),
+        ("reports of pushes", MAX_PUSH_REPORT_BYTES),
         ("unpacking, validating and showing files", CONTENT_BYTES),
         ("pushes waiting for the log", MAX_PROPOSED_PUSHES * InlinePack::MAX_BYTES as usize),
     ];
@@ -223,7 +222,7 @@ mod tests {
 
     #[test]
     fn unauthenticated_connections_stay_well_below_memory_high() {
-        let unauthenticated = MAX_UNAUTHENTICATED * (CONNECTION_BYTES + UNAUTHENTICATED_BYTES);
+        let unauthenticated = MAX_UNAUTHENTICATED * CONNECTION_BYTES + MAX_REQUESTS_IN_MEMORY;
         assert!(unauthenticated < setting("MemoryHigh") / 2, "{} MiB", unauthenticated >> 20);
     }
 

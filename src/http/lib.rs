@@ -1,7 +1,7 @@
 //! HTTP over TLS: connections, admission control, quotas, long-poll parking and draining.
 //!
 //! [`Acceptor`] accepts a connection if `admission` has a slot for it. `connection` performs the handshake, serves
-//! HTTP/1.1 or HTTP/2, and passes each request to a [`Handler`]. [`Quota`] allocates memory, [`WorkPool`] allocates
+//! HTTP/1.1, and passes each request to a [`Handler`]. [`Quota`] allocates memory, [`WorkPool`] allocates
 //! threads for blocking work, and [`limits`] defines the limits.
 //!
 //! Invariant: this crate knows nothing about routes, accounts or repositories, and every resource that a client can tie
@@ -33,12 +33,11 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use self::response::Body;
 
 pub use self::accept::{Acceptor, Listener, Ping};
-pub use self::admission::{ConnectedClient, ConnectionSlot, ConnectionSlots, WaitingHead};
+pub use self::admission::{ConnectedClient, ConnectionSlot, ConnectionSlots};
 pub use self::drain::Drain;
-pub use self::in_flight::InFlight;
 pub use self::quota::{Quota, QuotaShare, Requester, network};
 pub use self::request_body::{RequestBody, request_bytes};
-pub use self::response_quota::{CountedStream, Reserved, ResponseQuota};
+pub use self::response_quota::{Reserved, ResponseQuota};
 pub use self::work_pool::{WorkPermit, WorkPool};
 
 /// Why this layer rejects a request.
@@ -46,8 +45,6 @@ pub use self::work_pool::{WorkPermit, WorkPool};
 pub enum Error {
     /// A quota is exhausted, or no thread became available in time.
     Busy,
-    /// Too many requests on one connection are waiting for its first password check.
-    TooManyLogins,
     /// Blocking work panicked.
     Panicked,
 }
@@ -55,19 +52,13 @@ pub enum Error {
 /// The application that serves requests. Its futures are not boxed, so their full size adds to the memory used by every
 /// waiting node.
 pub trait Handler: Send + Sync + 'static {
-    /// Responds to a request. The handler drops the [`WaitingHead`] and calls [`ConnectionSlot::authenticated`] once it
-    /// knows who the client is.
+    /// Responds to a request. The handler calls [`ConnectionSlot::authenticated`] once it knows who the client is.
     fn serve(
         &self,
         client: IpAddr,
         slot: &ConnectionSlot,
         request: Box<Request<RequestBody>>,
-        head: Option<WaitingHead>,
-        in_flight: &InFlight,
     ) -> impl Future<Output = Response<Body>> + Send;
-
-    /// Responds to a request that admission control has dropped.
-    fn reject(&self, client: IpAddr, error: Error, in_flight: &InFlight) -> Response<Body>;
 
     /// The TLS configuration for members of the cluster. It must accept no other client.
     fn member_tls(&self) -> Arc<ServerConfig>;

@@ -15,10 +15,6 @@ pub(crate) static HANDSHAKE_TIMEOUT: Tunable =
 pub const HEAD_TIMEOUT: Duration = Duration::from_secs(60);
 /// A response is aborted if the client reads none of it for this long.
 pub(crate) static WRITE_TIMEOUT: Tunable = Tunable::new("WRITE_TIMEOUT", Duration::from_secs(60));
-/// Maximum number of body bytes that are read and discarded after the response was sent.
-pub const MAX_DISCARDED_BODY: usize = 16 << 20;
-/// The time allowed for discarding the rest of a body.
-pub const DISCARD_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long in-flight requests may continue after shutdown starts.
 pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long unauthenticated connections stay open after shutdown starts.
@@ -31,12 +27,6 @@ pub const LAST_REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Maximum size of a request head, in bytes.
 pub const MAX_HEAD: usize = 32 << 10;
-/// Maximum number of concurrent requests on one HTTP/2 connection.
-pub const MAX_STREAMS: u32 = 64;
-/// The HTTP/2 flow-control window. With a small window, one in 25 pushes of 4 MB hung forever: libcurl 7.84 to 8.1,
-/// which git uses on many hosts, tries to read past the end of the body if the window closed just before it
-/// (<https://github.com/curl/curl/pull/12363>).
-pub const HTTP2_WINDOW: u32 = 1_048_576;
 
 // Connections
 
@@ -56,12 +46,6 @@ pub const MAX_WAITING_UNAUTHENTICATED: usize = 1024;
 pub const EVICTION_IDLE_TIME: Duration = Duration::from_millis(500);
 /// Memory per connection: TLS state and a long poll (measured with 10,000 connections), plus a maximum-size head.
 pub const CONNECTION_BYTES: usize = (33 << 10) + MAX_HEAD;
-/// Additional memory per unauthenticated connection, for waiting heads and unread bodies.
-pub const UNAUTHENTICATED_BYTES: usize = MAX_UNAUTHENTICATED_HEADS + MAX_UNAUTHENTICATED_READ_AHEAD;
-/// Maximum number of raw bytes buffered on a connection before it is authenticated.
-pub const MAX_UNAUTHENTICATED_READ_AHEAD: usize = 88 << 10;
-/// Maximum total size of the request heads waiting on a connection before it is authenticated.
-pub const MAX_UNAUTHENTICATED_HEADS: usize = 32 << 10;
 
 // Blocking work
 
@@ -76,8 +60,6 @@ pub const QUEUE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The chunk size for streaming a file from disk.
 pub const FILE_CHUNK: usize = 64 << 10;
-/// Maximum size of any response chunk. The client must read each chunk within `WRITE_TIMEOUT`.
-pub const RESPONSE_CHUNK: usize = 256 << 10;
 /// Maximum memory for responses that clients have not read yet, in bytes.
 pub const MAX_RESPONSE_BYTES: usize = 56 << 20;
 /// The per-address share of [`MAX_RESPONSE_BYTES`].
@@ -86,17 +68,14 @@ pub const MAX_RESPONSE_BYTES_PER_ADDRESS: usize = 42 << 20;
 pub const RESERVED_RESPONSE_BYTES: usize = 8 << 20;
 /// The memory charged for a streamed response: the chunks that hyper holds, plus one being read.
 pub const STREAMED_RESPONSE_BYTES: usize = 3 * FILE_CHUNK;
-/// Responses up to this size have their own quota, so they can be sent when large ones exhaust [`MAX_RESPONSE_BYTES`].
+/// Responses up to this size count against no quota, so they can be sent when large ones exhaust [`MAX_RESPONSE_BYTES`].
 pub const SMALL_RESPONSE: usize = 4 << 10;
-/// Maximum memory for small responses that clients have not read yet, in bytes.
-pub const MAX_SMALL_RESPONSE_BYTES: usize = 12 << 20;
-/// The per-address share of [`MAX_SMALL_RESPONSE_BYTES`].
-pub const MAX_SMALL_RESPONSE_BYTES_PER_ADDRESS: usize = 9 << 20;
-/// The part of [`MAX_SMALL_RESPONSE_BYTES`] that is reserved for administrators.
-pub const RESERVED_SMALL_RESPONSE_BYTES: usize = 2 << 20;
-/// The memory overhead of an HTTP/2 stream while its response is being sent. [`CONNECTION_BYTES`] covers the first
-/// stream of a connection.
-pub const STREAM_BYTES: usize = 16 << 10;
-/// The size of hyper's HTTP/1 write buffer. It is never in use at the same time as a maximum-size head, so
+/// Maximum memory for the reports of pushes that clients have not read yet, in bytes.
+pub const MAX_PUSH_REPORT_BYTES: usize = 12 << 20;
+/// The per-address share of [`MAX_PUSH_REPORT_BYTES`].
+pub const MAX_PUSH_REPORT_BYTES_PER_ADDRESS: usize = 9 << 20;
+/// The part of [`MAX_PUSH_REPORT_BYTES`] that is reserved for administrators.
+pub const RESERVED_PUSH_REPORT_BYTES: usize = 2 << 20;
+/// The size of hyper's write buffer. It is never in use at the same time as a maximum-size head, so
 /// [`CONNECTION_BYTES`] covers it.
 pub const HTTP1_BUFFER: usize = MAX_HEAD;

@@ -5,10 +5,9 @@ use std::io;
 use bytes::Bytes;
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Empty, Full};
-use hyper::body::Body as _;
 use hyper::header::{
-    CACHE_CONTROL, CONTENT_LENGTH, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderMap, HeaderValue,
-    LOCATION, X_CONTENT_TYPE_OPTIONS,
+    CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderMap, HeaderValue, LOCATION,
+    X_CONTENT_TYPE_OPTIONS,
 };
 use hyper::{Response, StatusCode};
 
@@ -34,17 +33,6 @@ pub fn full(content: impl Into<Bytes>) -> Body {
 /// An empty body.
 pub fn empty() -> Body {
     Empty::new().map_err(|never| match never {}).boxed_unsync()
-}
-
-/// Converts a GET response to a HEAD response. hyper omits the body itself for HTTP/1, but not for HTTP/2, where
-/// clients treat a body as a protocol error.
-pub fn without_body(response: Response<Body>) -> Response<Body> {
-    let length = response.body().size_hint().exact().filter(|&length| length > 0);
-    let (mut head, _) = response.into_parts();
-    if let Some(length) = length {
-        head.headers.insert(CONTENT_LENGTH, length.into());
-    }
-    Response::from_parts(head, empty())
 }
 
 /// Builds a response. Its headers forbid scripts, content sniffing and caching, because nearly all responses require

@@ -10,15 +10,13 @@ use ecconfigd_base::message::Label;
 use ecconfigd_console::{self as console, Console};
 use ecconfigd_control::{App, Caller, Error, limits};
 use ecconfigd_git::protocol::MEMBERS_HEADER;
-use ecconfigd_http::response::{Body, JSON, empty, full, new_response, text, without_body};
-use ecconfigd_http::{
-    ConnectionSlot, Handler, InFlight, RequestBody, Requester, ResponseQuota, WaitingHead,
-};
+use ecconfigd_http::response::{Body, JSON, empty, full, new_response, text};
+use ecconfigd_http::{ConnectionSlot, Handler, RequestBody, Requester, ResponseQuota};
 use ecconfigd_repository::{self as repository, Subcluster};
 use ecconfigd_tls::KeyId;
 use headers::{ContentRange, HeaderMapExt};
 use hyper::header::{ALLOW, CONNECTION, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
-use hyper::{Method, Request, Response};
+use hyper::{Request, Response};
 use rustls::ServerConfig;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tracing::Instrument;
@@ -61,25 +59,14 @@ impl Server {
         error: &Error,
         format: ErrorFormat,
         requester: &dyn Requester,
-        in_flight: &InFlight,
     ) -> Response<Body> {
-        let counted =
-            self.response_quota.count(error_response(error, format), requester, in_flight);
+        let counted = self.response_quota.count(error_response(error, format), requester);
         counted
             .unwrap_or_else(|busy| error_response(&busy.into(), ErrorFormat::Text).map(|_| empty()))
     }
 }
 
 impl Handler for Server {
-    fn reject(
-        &self,
-        client: IpAddr,
-        error: ecconfigd_http::Error,
-        in_flight: &InFlight,
-    ) -> Response<Body> {
-        self.failure(&error.into(), ErrorFormat::Text, &client, in_flight)
-    }
-
     fn member_tls(&self) -> Arc<ServerConfig> {
         self.app.log.tls()
     }
@@ -98,27 +85,24 @@ impl Handler for Server {
         client: IpAddr,
         slot: &ConnectionSlot,
         request: Box<Request<RequestBody>>,
-        head: Option<WaitingHead>,
-        in_flight: &InFlight,
     ) -> Response<Body> {
         slot.client().record_activity();
         let log = RequestLog::new(client, &request);
-        let is_head = *request.method() == Method::HEAD;
         let format = error_format(&request);
         let known_members = members::known_list(request.headers());
 
         let mut progress = Progress::default();
         let result =
-            respond(self, client, slot, head, request, &mut progress).instrument(log.span()).await;
+            respond(self, client, slot, request, &mut progress).instrument(log.span()).await;
         let requester: &dyn Requester = match &progress.caller {
             Some(caller) => caller,
             None => &client,
         };
-        let result = result
-            .and_then(|response| Ok(self.response_quota.count(response, requester, in_flight)?));
+        let result =
+            result.and_then(|response| Ok(self.response_quota.count(response, requester)?));
         let mut response = result.unwrap_or_else(|error| {
             log.failed(&error);
-            self.failure(&error, format, requester, in_flight)
+            self.failure(&error, format, requester)
         });
 
         if !response.headers().contains_key(X_CONFIG_REVISION)
@@ -136,7 +120,7 @@ impl Handler for Server {
             response.headers_mut().insert(MEMBERS_HEADER, list);
         }
         log.completed(progress.caller.as_ref(), &mut response);
-        if is_head { without_body(response) } else { response }
+        response
     }
 }
 
@@ -190,7 +174,6 @@ async fn respond(
     server: &Server,
     client: IpAddr,
     slot: &ConnectionSlot,
-    head: Option<WaitingHead>,
     request: Box<Request<RequestBody>>,
     progress: &mut Progress,
 ) -> Result<Response<Body>, Error> {
@@ -225,14 +208,12 @@ async fn respond(
     if console::is_page(request.uri().path()) && !app.log.is_witness() {
         let admitted = |caller: &Caller| {
             progress.caller = Some(caller.clone());
-            drop(head);
             slot.authenticated();
         };
         return Box::pin(console::handle(&server.console, client, *request, admitted)).await;
     }
 
     let caller = progress.caller.insert(authenticate(app, &request, client, slot.client()).await?);
-    drop(head);
     slot.authenticated();
     // The URL is parsed only now, so that anonymous clients cannot probe which URLs exist.
     dispatch::respond(server, caller, slot.client(), request, &mut progress.subcluster).await

@@ -179,7 +179,7 @@ mod tests {
         assert_eq!(KeyId::of(&presented[0]).unwrap(), key.id().unwrap());
         assert_eq!(connection.alpn_protocol(), Some(NODE_PROTOCOL));
 
-        for protocols in [vec![], vec![b"h2".to_vec()], vec![b"http/1.1".to_vec()]] {
+        for protocols in [vec![], vec![b"http/1.1".to_vec()]] {
             let mut client = trust_any_for_inspection().unwrap();
             let recorder = Arc::new(RequestRecorder::default());
             client.alpn_protocols = protocols;

@@ -45,7 +45,7 @@ impl ResolvesServerCert for PresentedCertificate {
 }
 
 impl ServerTls {
-    /// Serves `pair` over TLS 1.2 and 1.3, with HTTP/2 and HTTP/1.1.
+    /// Serves `pair` over TLS 1.2 and 1.3, with HTTP/1.1.
     ///
     /// # Errors
     /// [`Error::Tls`] if no randomness is available for the ticket keys.
@@ -55,7 +55,9 @@ impl ServerTls {
             .map_err(Error::Tls)?
             .with_no_client_auth()
             .with_cert_resolver(presented.clone());
-        config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+        // Not HTTP/2: git hangs with libcurl 7.84 to 8.1 if a push ends just after a flow-control window does
+        // (https://github.com/curl/curl/pull/12363).
+        config.alpn_protocols = vec![b"http/1.1".to_vec()];
         // With session tickets, the server stores no session state, even for thousands of nodes.
         config.ticketer = Ticketer::new().map_err(Error::Tls)?;
         config.session_storage = Arc::new(NoServerSessionStorage {});
@@ -131,7 +133,7 @@ mod tests {
             .unwrap()
             .with_root_certificates(roots)
             .with_no_client_auth();
-        config.alpn_protocols = vec![b"h2".to_vec()];
+        config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         config.resumption = Resumption::in_memory_sessions(8);
         Arc::new(config)
     }
@@ -182,13 +184,13 @@ mod tests {
     }
 
     #[test]
-    fn supports_both_versions_and_prefers_http2() {
+    fn supports_both_versions_and_only_http_1_1() {
         let pair = new_pair();
         let clients = [&TLS12, &TLS13].map(|version| client(&pair, version));
         let tls = ServerTls::new(pair).unwrap();
         let versions = clients.map(|client| {
             let link = Link::handshake(&tls, &client, "localhost").unwrap();
-            assert_eq!(link.client.alpn_protocol(), Some(b"h2".as_slice()));
+            assert_eq!(link.client.alpn_protocol(), Some(b"http/1.1".as_slice()));
             link.client.protocol_version().unwrap()
         });
         assert_eq!(versions, [ProtocolVersion::TLSv1_2, ProtocolVersion::TLSv1_3]);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use headers::Authorization;
 use headers::authorization::Credentials;
 
-use crate::fixture::{Options, Raw, Server, authorization, connect_from, frame};
+use crate::fixture::{Options, Raw, Server, authorization, connect_from};
 
 /// The server's file descriptor limit, and the number of connection slots that it allows.
 const DESCRIPTORS: usize = 400;
@@ -115,50 +115,28 @@ fn memory_per_connection(server: &Server, connect: impl Fn(&str) -> Raw) -> u64 
     per_connection
 }
 
-fn guess(account: &str, number: u32) -> String {
-    let Authorization(basic) = Authorization::basic(account, &format!("guess{number}"));
+fn guess(account: &str) -> String {
+    let Authorization(basic) = Authorization::basic(account, "guess");
     basic.encode().to_str().unwrap().to_owned()
 }
 
 #[test]
-#[ignore = "slow: run by .ci/run"]
-fn unauthenticated_heads_use_little_memory() {
+fn unauthenticated_requests_use_little_memory() {
     let server = Server::with(Options { level: Some(4), ..Options::real_accounts() });
-    let value = "x".repeat(1900);
-    let names: Vec<String> = (0..15).map(|number| format!("x-{number}")).collect();
-    let fields: Vec<(&str, &str)> = names.iter().map(|name| (&**name, &*value)).collect();
+    let fields: String =
+        (0..15).map(|number| format!("x-{number}: {}\r\n", "x".repeat(1900))).collect();
     let per_connection = memory_per_connection(&server, |account| {
-        let mut raw = Raw::connect_http2(&server);
-        let request = |number: u32| {
-            let head = frame::get("/config/", &guess(account, number));
-            frame::long_headers(2 * number + 1, &frame::with_fields(head, &fields))
-        };
-        raw.send([frame::preface(), (0..60).flat_map(request).collect()].concat());
-        // One head waits and the next is rejected. Most of the others are not read until a password is checked.
-        let mut is_rejected = false;
-        while !is_rejected {
-            let head = raw.take(9).expect("connection closed");
-            let length = u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize;
-            raw.take(length).expect("connection closed");
-            is_rejected = head[3] == 1;
-        }
-        raw
-    });
-    assert!(per_connection < UNAUTHENTICATED_LIMIT, "{per_connection} kB per connection");
-}
-
-#[test]
-fn unauthenticated_bodies_use_little_memory() {
-    let server = Server::with(Options { level: Some(4), ..Options::real_accounts() });
-    let chunk = frame::data(1, &[0; 16 << 10]);
-    let per_connection = memory_per_connection(&server, |account| {
-        let mut raw = Raw::connect_http2(&server);
-        let head = frame::post("/config/default/git-receive-pack", &guess(account, 0), &[]);
-        raw.send(frame::preface());
-        // The server's own SETTINGS frame precedes this acknowledgment.
-        raw.take_until(&frame::settings_ack()).expect("connection closed");
-        // As much as the flow-control window allows.
-        raw.send([frame::settings_ack(), frame::open(1, &head), chunk.repeat(63)].concat());
+        let socket = TcpStream::connect(server.address).unwrap();
+        let same_socket = socket.try_clone().unwrap();
+        let mut raw = Raw::over(&server, socket, b"http/1.1").unwrap();
+        raw.send(format!(
+            "POST /config/default/git-receive-pack HTTP/1.1\r\nHost: x\r\nAuthorization: {}\r\n\
+             {fields}Content-Length: 2000000\r\n\r\n",
+            guess(account),
+        ));
+        // As much of the body as the kernel's buffers take.
+        same_socket.set_nonblocking(true).unwrap();
+        let _ = raw.try_send(vec![0; 1 << 20]);
         raw
     });
     assert!(per_connection < UNAUTHENTICATED_LIMIT, "{per_connection} kB per connection");

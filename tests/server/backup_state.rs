@@ -76,8 +76,7 @@ fn restore_has_every_table_as_it_was_when_a_backup_under_load_began() {
     // More than the command buffers, so that it waits for its reader before it gets to the other repositories.
     let mut bulk = vec![0; 2 << 20];
     getrandom::fill(&mut bulk).unwrap();
-    // This push ends just after the HTTP/2 window does, where some versions of libcurl hang: see `HTTP2_WINDOW`.
-    server.git().option("http.version=HTTP/1.1").clone_of("default").push_file("bulk.bin", bulk);
+    server.git().clone_of("default").push_file("bulk.bin", bulk);
     let before = everything(&server);
     for (name, table) in before.as_object().unwrap() {
         assert!(!is_empty(table), "{name} is empty, so its loss would go unnoticed");

@@ -43,14 +43,14 @@ fn only_tls_1_2_and_1_3_are_supported() {
 }
 
 #[test]
-fn http_2_and_1_1_are_negotiated() {
+fn every_client_gets_http_1_1() {
     let server = Server::start();
-    for (option, version) in [("--http2", "2"), ("--http1.1", "1.1"), ("--no-alpn", "1.1")] {
+    for option in ["--http2", "--http1.1", "--no-alpn"] {
         let print_version =
             ["--no-include", "--output", "/dev/null", "--write-out", "%{http_version}"];
         let output =
             server.curl("/livez").args([option]).args(print_version).command().output().unwrap();
-        assert_eq!(succeeds(output), version, "{option}");
+        assert_eq!(succeeds(output), "1.1", "{option}");
     }
 }
 

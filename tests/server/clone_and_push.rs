@@ -1,17 +1,14 @@
-//! Clone, commit and push with every git version, protocol version and HTTP version.
+//! Clone, commit and push with every git version and protocol version.
 
 use crate::fixture::{Git, Server, all_gits, fails, succeeds};
 
-/// Every combination of git version, protocol version and HTTP version.
+/// Every combination of git version and protocol version.
 fn all_clients(server: &Server) -> Vec<Git> {
     let mut clients = Vec::new();
     for program in all_gits() {
         for protocol in ["0", "1", "2"] {
-            for http in ["HTTP/1.1", "HTTP/2"] {
-                let git = server.git().program(&program);
-                let git = git.option(&format!("protocol.version={protocol}"));
-                clients.push(git.option(&format!("http.version={http}")));
-            }
+            let git = server.git().program(&program);
+            clients.push(git.option(&format!("protocol.version={protocol}")));
         }
     }
     clients
@@ -32,6 +29,20 @@ fn every_client_can_clone_push_and_fetch() {
         assert!(refs.contains(&format!("{commit}\trefs/heads/boot")), "{refs}");
     }
     server.fsck("default");
+}
+
+/// Over HTTP/2, git hangs with libcurl 7.84 to 8.1 on most pushes that end just after a flow-control window.
+#[test]
+fn pushes_of_one_mebibyte_do_not_hang() {
+    let server = Server::start();
+    for program in all_gits() {
+        let clone = server.git().program(&program).clone_of("default");
+        for _ in 0..4 {
+            let mut noise = vec![0; 1 << 20];
+            getrandom::fill(&mut noise).unwrap();
+            clone.push_file("default/geo.db", noise);
+        }
+    }
 }
 
 #[test]

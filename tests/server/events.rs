@@ -11,14 +11,12 @@ use crate::fixture::{Curl, Options, Server, shortened, succeeds};
 fn each_change_is_one_event() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
-    for version in ["--http1.1", "--http2"] {
-        let before = server.revision("default") as u64;
-        let mut events = Events::of(listen(&server, "?name=default").args([version]));
-        assert_eq!(events.next().revision(), before, "the current state comes first");
-        for revision in before + 1..before + 4 {
-            clone.push_file("a.conf", format!("{revision}\n"));
-            assert_eq!(events.next().revision(), revision);
-        }
+    let before = server.revision("default") as u64;
+    let mut events = Events::of(listen(&server, "?name=default"));
+    assert_eq!(events.next().revision(), before, "the current state comes first");
+    for revision in before + 1..before + 4 {
+        clone.push_file("a.conf", format!("{revision}\n"));
+        assert_eq!(events.next().revision(), revision);
     }
 }
 

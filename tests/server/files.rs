@@ -251,13 +251,10 @@ fn content_is_served_byte_for_byte() {
     site.clone.commit("Bytes");
     succeeds(site.clone.git(&["push", "--quiet"]));
     for (name, content) in &contents {
-        for version in ["--http1.1", "--http2"] {
-            let reply = site.curl(name).args([version]).send();
-            assert!(reply.status == 200 && reply.body == *content, "{name} {version}");
-            // With HTTP/2, an empty response may have no length.
-            let length = reply.header("content-length").unwrap_or("0");
-            assert_eq!(length, content.len().to_string());
-        }
+        let reply = site.curl(name).send();
+        assert!(reply.status == 200 && reply.body == *content, "{name}");
+        let length = reply.header("content-length").unwrap();
+        assert_eq!(length, content.len().to_string());
     }
     let middle = site.get_with("large", &["Range: bytes=10000000-10000009"]);
     assert_eq!(middle.body, contents[1].1[10_000_000..10_000_010]);
@@ -348,20 +345,18 @@ fn symlinks_serve_their_target_and_executables_their_content() {
 fn head_returns_the_same_headers_as_get() {
     let site = Site::new();
     site.publish("a.conf", "a\n");
-    for version in ["--http1.1", "--http2"] {
-        for (path, header) in
-            [("a.conf", "X: y"), ("nothing", "X: y"), ("a.conf", "Range: bytes=0-0"), ("", "X: y")]
-        {
-            let get_with = || site.curl(path).header(header).args([version]);
-            let get = get_with().send();
-            let head = get_with().args(["--head"]).send();
-            let summary = |reply: &Reply| {
-                let headers = reply.headers.iter().filter(|(name, _)| name != "date");
-                (reply.status, headers.cloned().collect::<Vec<_>>())
-            };
-            assert_eq!(summary(&head), summary(&get), "{version} {path} {header}");
-            assert!(head.body.is_empty() && !get.body.is_empty(), "{version} {path}");
-        }
+    for (path, header) in
+        [("a.conf", "X: y"), ("nothing", "X: y"), ("a.conf", "Range: bytes=0-0"), ("", "X: y")]
+    {
+        let get_with = || site.curl(path).header(header);
+        let get = get_with().send();
+        let head = get_with().args(["--head"]).send();
+        let summary = |reply: &Reply| {
+            let headers = reply.headers.iter().filter(|(name, _)| name != "date");
+            (reply.status, headers.cloned().collect::<Vec<_>>())
+        };
+        assert_eq!(summary(&head), summary(&get), "{path} {header}");
+        assert!(head.body.is_empty() && !get.body.is_empty(), "{path}");
     }
 }
 

@@ -10,7 +10,7 @@ use crate::fixture::{Server, fails, succeeds};
 fn livez_and_readyz_need_no_password() {
     let server = Server::start();
     for path in ["/livez", "/readyz"] {
-        for options in [&["--http1.1"][..], &["--http2"], &["--user", "admin:wrong"], &["--head"]] {
+        for options in [&[][..], &["--user", "admin:wrong"], &["--head"]] {
             let reply = server.curl_anonymous(path).args(options).send();
             assert_eq!(reply.status, 200, "{path} {options:?}: {reply:?}");
             assert_eq!(reply.header("content-type"), Some("text/plain; charset=utf-8"));

@@ -1,16 +1,16 @@
-//! Keep-alive connections during shutdown: every request gets a response, and no client delays the shutdown.
+//! Keep-alive connections during shutdown: every request gets a response.
 
 use std::net::TcpStream;
 use std::sync::Barrier;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use ecconfigd_http::limits::{DRAIN_TIMEOUT, LAST_REQUEST_TIMEOUT};
+use ecconfigd_http::limits::LAST_REQUEST_TIMEOUT;
 use nix::sys::signal::Signal;
 use nix::sys::socket::setsockopt;
 use nix::sys::socket::sockopt::RcvBuf;
 
-use crate::fixture::{Http2Response, Raw, Server, authorization, frame};
+use crate::fixture::{Raw, Server, authorization};
 
 /// More than the buffers between client and server can hold.
 const LARGE: usize = 8 << 20;
@@ -58,40 +58,10 @@ fn client_may_send_one_more_request_after_a_long_response() {
     assert!(server.wait().success());
 }
 
-#[test]
-fn http2_client_that_ignores_goaway_does_not_delay_shutdown() {
-    let mut server = Server::start();
-    let mut client = Raw::connect_http2(&server);
-    client.send([frame::preface(), get_livez()].concat());
-    assert_eq!(Http2Response::of(&mut client).rest(), b"ok\n");
-    let stopping_at = Instant::now();
-    assert!(server.stop().success());
-    assert!(stopping_at.elapsed() < DRAIN_TIMEOUT / 2, "{:?}", stopping_at.elapsed());
-}
-
-#[test]
-fn slow_http2_client_receives_the_complete_response() {
-    let mut server = Server::start();
-    let mut client = Raw::connect_http2(&server);
-    client.send([frame::preface_with_narrow_window(), get_livez()].concat());
-    let mut response = Http2Response::of(&mut client);
-    assert_eq!(response.next_data(), b"o");
-    server.signal(Signal::SIGTERM);
-    server.wait_for("STOPPING=1");
-    sleep_past_last_request_timeout();
-    response.client.send(frame::window(1, 100));
-    assert_eq!(response.rest(), b"k\n");
-    assert!(server.wait().success());
-}
-
 #[track_caller]
 fn send_request(client: &mut Raw) -> crate::fixture::Reply {
     client.send(GET_LIVEZ);
     client.reply().expect("connection closed during a request")
-}
-
-fn get_livez() -> Vec<u8> {
-    frame::headers(1, &frame::get("/livez", "nobody"))
 }
 
 /// Sleeps long enough that the server would have closed an idle connection.

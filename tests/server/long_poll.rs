@@ -146,19 +146,17 @@ fn invalid_wait_is_rejected() {
 
 #[test]
 fn long_polls_return_at_shutdown() {
-    for version in ["--http1.1", "--http2"] {
-        let mut server = Server::start();
-        let known = etag(&server, "");
-        let mut curl = server.curl("/subclusters?wait=300").args([version]);
-        curl = curl.header(&format!("If-None-Match: {known}"));
-        let child = curl.command().stdout(Stdio::piped()).spawn().unwrap();
-        server.wait_for_log_times("waiting for a change", 1);
-        let stopping_at = Instant::now();
-        assert!(server.stop().success());
-        assert!(stopping_at.elapsed() < DRAIN_TIMEOUT / 2, "{:?}", stopping_at.elapsed());
-        assert_eq!(reply_of(child).status, 304, "{version}");
-        assert!(!server.log().contains("that were still open"), "{}", server.log());
-    }
+    let mut server = Server::start();
+    let known = etag(&server, "");
+    let mut curl = server.curl("/subclusters?wait=300");
+    curl = curl.header(&format!("If-None-Match: {known}"));
+    let child = curl.command().stdout(Stdio::piped()).spawn().unwrap();
+    server.wait_for_log_times("waiting for a change", 1);
+    let stopping_at = Instant::now();
+    assert!(server.stop().success());
+    assert!(stopping_at.elapsed() < DRAIN_TIMEOUT / 2, "{:?}", stopping_at.elapsed());
+    assert_eq!(reply_of(child).status, 304);
+    assert!(!server.log().contains("that were still open"), "{}", server.log());
 }
 
 #[test]
@@ -221,7 +219,7 @@ fn single_request_connection_closes_after_the_long_poll() {
         let started = Instant::now();
         client.send(short_poll(&server, version, header));
         assert!(client.rest().starts_with(format!("{version} 304").as_bytes()));
-        assert!(started.elapsed() < HEAD_TIMEOUT / 2, "{version}");
+        assert!(started.elapsed() < HEAD_TIMEOUT / 2);
     }
 }
 

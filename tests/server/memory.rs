@@ -63,7 +63,7 @@ pub fn peak_while(server: &Server, work: impl FnOnce()) -> u64 {
 }
 
 /// The current RssAnon, in kB.
-pub fn anonymous_memory(server: &Server) -> u64 {
+fn anonymous_memory(server: &Server) -> u64 {
     let status = fs::read_to_string(format!("/proc/{}/status", server.pid())).unwrap();
     let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).unwrap();
     line.trim().strip_suffix(" kB").unwrap().parse().unwrap()

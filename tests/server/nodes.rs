@@ -104,10 +104,8 @@ fn invalid_reports_are_not_stored_and_do_not_fail_the_poll() {
         Report::of("a").with("subcluster", "west").to_string(),
         Report::of("a").with("error", "x".repeat(100_000)).to_string(),
     ] {
-        for version in ["--http1.1", "--http2"] {
-            let reply = server.curl_as("ecuser", Report::POLL).args([version]).json("POST", &body);
-            assert_eq!(reply.json(), heads, "{version} {body:.200}");
-        }
+        let reply = server.curl_as("ecuser", Report::POLL).json("POST", &body);
+        assert_eq!(reply.json(), heads, "{body:.200}");
     }
     let west = Report::of("mta1").with("subcluster", "west");
     assert_eq!(server.curl("/subclusters?name=west").json("POST", west).status, 404);

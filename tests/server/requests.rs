@@ -1,6 +1,6 @@
 //! Attacks that use malformed HTTP.
 
-use crate::fixture::{Raw, Reply, Server, authorization, frame};
+use crate::fixture::{Raw, Reply, Server, authorization};
 
 /// Request heads that are invalid or ambiguous, as a request line and headers. The test inserts `Host` and
 /// `Authorization` between the two.
@@ -104,11 +104,6 @@ fn oversized_heads_are_rejected() {
         // If the server closes while the client is still sending, the kernel may discard the response.
         let status = raw.reply().map(|reply| reply.status);
         assert!(matches!(status, None | Some(431)), "{status:?}");
-        let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(file.path(), headers).unwrap();
-        let header = format!("@{}", file.path().display());
-        let reply = server.curl_anonymous("/livez").args(["--http2"]).header(&header).send();
-        assert!(matches!(reply.status, 0 | 431), "{reply:?}");
     }
     assert_alive(&server);
 }
@@ -280,53 +275,6 @@ fn non_tls_input_gets_no_http_response() {
         assert!(!response.starts_with(b"HTTP"), "{}", response.escape_ascii());
     }
     assert_alive(&server);
-}
-
-#[test]
-fn one_http2_connection_can_multiplex_many_requests() {
-    let server = Server::start();
-    let urls = "/config/default/boot/default/ecelerity.conf?x=[1-500]";
-    let reply = server
-        .curl(urls)
-        .args(["--http2", "--parallel", "--parallel-max", "60", "--no-include"])
-        .args([
-            "--output",
-            "/dev/null",
-            "--write-out",
-            "new=%{num_connects} %{http_version} %{http_code}\n",
-        ])
-        .output();
-    assert_eq!(reply.matches("2 200\n").count(), 500, "{reply}");
-    assert_eq!(reply.matches("new=1").count(), 1, "{reply}");
-}
-
-#[test]
-fn http2_floods_do_not_affect_other_clients() {
-    let server = Server::start();
-    let auth = authorization(&server, "admin");
-    let auth = auth.trim_end().split_once(": ").unwrap().1;
-    let head = frame::get("/config/default/boot/", auth);
-    let open_and_reset = |n: u32| {
-        let stream = 2 * n + 1;
-        [frame::headers(stream, &head), frame::reset(stream)].concat()
-    };
-    let floods: [(&str, Vec<u8>); 6] = [
-        ("streams opened and reset", (0..20_000).flat_map(open_and_reset).collect()),
-        ("pings", frame::ping().repeat(100_000)),
-        ("settings", frame::settings().repeat(100_000)),
-        ("endless headers", frame::endless_headers(&head, 20_000)),
-        ("empty data", [frame::open(1, &head), frame::data(1, b"").repeat(100_000)].concat()),
-        ("a window that overflows", frame::window(0, 0x7fff_ffff).repeat(3)),
-    ];
-    for (what, flood) in floods {
-        let mut raw = Raw::connect_http2(&server);
-        raw.send(frame::preface());
-        // The server may close the connection before everything has been sent.
-        let _ = raw.try_send(&flood);
-        assert_alive(&server);
-        drop(raw);
-        assert!(!server.log().contains("panicked"), "{what}: {}", server.log());
-    }
 }
 
 #[track_caller]

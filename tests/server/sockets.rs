@@ -103,12 +103,12 @@ fn passed_socket_loses_no_connections_across_restarts() {
     let certificate = server.certificate();
     let ended = AtomicBool::new(false);
     thread::scope(|scope| {
-        let spawn_client = |version| {
+        let spawn_client = |_| {
             let certificate = &certificate;
             let ended = &ended;
-            scope.spawn(move || request_until(ended, certificate, address, version))
+            scope.spawn(move || request_until(ended, certificate, address))
         };
-        let clients = ["--http1.1", "--http2", "--http1.1", "--http2"].map(spawn_client);
+        let clients = [0, 1, 2, 3].map(spawn_client);
         for _ in 0..RESTARTS {
             assert!(server.stop().success(), "{}", server.log());
             server = server.start_again(passing(&[&socket], "config"));
@@ -140,17 +140,12 @@ fn all_sockets_share_the_connection_slots() {
 }
 
 /// Sends requests, each on a new connection, until `ended` is set. All must succeed.
-fn request_until(
-    ended: &AtomicBool,
-    certificate: &Path,
-    address: SocketAddr,
-    version: &str,
-) -> usize {
+fn request_until(ended: &AtomicBool, certificate: &Path, address: SocketAddr) -> usize {
     let mut served = 0;
     while !ended.load(Ordering::Relaxed) {
         let curl = Curl::new(certificate, &format!("https://{address}/livez"));
-        let reply = curl.args([version]).send();
-        assert_eq!(reply.status, 200, "{version}, after {served} responses: {reply:?}");
+        let reply = curl.send();
+        assert_eq!(reply.status, 200, "after {served} responses: {reply:?}");
         served += 1;
     }
     served

@@ -13,15 +13,14 @@ use ecconfigd_http::limits::DRAIN_TIMEOUT;
 use nix::sys::signal::Signal;
 
 use crate::fixture::{
-    ANONYMOUS_DRAIN_TIMEOUT, Curl, Http2Response, Options, Raw, Server, TIMEOUT, authorization,
-    eventually, frame, scratch_dir, succeeds,
+    ANONYMOUS_DRAIN_TIMEOUT, Curl, Options, Raw, Server, TIMEOUT, authorization, eventually,
+    scratch_dir, succeeds,
 };
 
 /// Larger than the kernel's socket buffers.
 const LARGE: usize = 16 << 20;
 /// Longer than a stopping member waits for its peers. That timeout must not apply to a standalone server.
 const SLOW_CLIENT: Duration = Duration::from_secs(4);
-const HTTP: [(&str, &str); 2] = [("--http1.1", "HTTP/1.1"), ("--http2", "HTTP/2")];
 
 #[test]
 fn sigterm_and_sigint_exit_successfully() {
@@ -58,88 +57,49 @@ fn download_in_progress_completes() {
     let mut server = Server::start();
     let content = random(LARGE);
     server.git().clone_of("default").push_file("large", &content);
-    for (option, _) in HTTP {
-        let certificate = server.certificate();
-        let password = server.password("admin");
-        let output = stop_during(&mut server, Side::Server, move |gate| {
-            let curl =
-                Curl::new(&certificate, &format!("https://{gate}/config/default/boot/large"));
-            curl.args([option, "--user", &format!("admin:{password}"), "--no-include"]).command()
-        });
-        assert!(
-            output.status.success() && output.stdout == content,
-            "{option}: {:?}",
-            output.status
-        );
-        server = server.start_again(Options::default());
-    }
+    let certificate = server.certificate();
+    let password = server.password("admin");
+    let output = stop_during(&mut server, Side::Server, move |gate| {
+        let curl = Curl::new(&certificate, &format!("https://{gate}/config/default/boot/large"));
+        curl.args(["--user", &format!("admin:{password}"), "--no-include"]).command()
+    });
+    assert!(output.status.success() && output.stdout == content, "{:?}", output.status);
 }
 
 #[test]
 fn clone_in_progress_completes() {
     let mut server = Server::start();
     let commit = server.git().clone_of("default").push_file("large", random(LARGE));
-    for (_, version) in HTTP {
-        let dir = scratch_dir();
-        let path = dir.path().join("clone");
-        let git = server.git();
-        let password = server.password("admin");
-        let output = stop_during(&mut server, Side::Server, |gate| {
-            let url = format!("https://admin:{password}@{gate}/config/default");
-            let mut command = git.option(&format!("http.version={version}")).command(dir.path());
-            command.args(["clone", "--quiet", &url]).arg(&path);
-            command
-        });
-        succeeds(output);
-        assert_eq!(succeeds(server.git().run_in(&path, &["rev-parse", "HEAD"])).trim(), commit);
-        server = server.start_again(Options::default());
-    }
+    let dir = scratch_dir();
+    let path = dir.path().join("clone");
+    let git = server.git();
+    let password = server.password("admin");
+    let output = stop_during(&mut server, Side::Server, |gate| {
+        let url = format!("https://admin:{password}@{gate}/config/default");
+        let mut command = git.command(dir.path());
+        command.args(["clone", "--quiet", &url]).arg(&path);
+        command
+    });
+    succeeds(output);
+    assert_eq!(succeeds(server.git().run_in(&path, &["rev-parse", "HEAD"])).trim(), commit);
 }
 
 #[test]
 fn push_in_progress_completes_and_is_durable() {
     let mut server = Server::start();
-    for (_, version) in HTTP {
-        let clone = server.git().clone_of("default");
-        clone.write("large", random(4 << 20));
-        let commit = clone.commit("Large");
-        let git = clone.git.clone().option(&format!("http.version={version}"));
-        let password = server.password("admin");
-        let output = stop_during(&mut server, Side::Client, |gate| {
-            let url = format!("https://admin:{password}@{gate}/config/default");
-            let mut command = git.command(&clone.path);
-            command.args(["push", "--quiet", &url, "boot"]);
-            command
-        });
-        succeeds(output);
-        server = server.start_again(Options::default());
-        assert_eq!(server.git().clone_of("default").rev("HEAD"), commit);
-    }
-}
-
-#[test]
-fn connections_queued_before_shutdown_are_served() {
-    for protocol in [b"http/1.1".as_slice(), b"h2"] {
-        let mut server = Server::start();
-        // The kernel completes handshakes even while the server is not accepting.
-        server.signal(Signal::SIGSTOP);
-        let waiting: Vec<TcpStream> =
-            (0..8).map(|_| TcpStream::connect(server.address).unwrap()).collect();
-        server.signal(Signal::SIGTERM);
-        server.signal(Signal::SIGCONT);
-        for socket in waiting {
-            let mut client = Raw::over(&server, socket, protocol).unwrap();
-            if protocol == b"h2" {
-                let get = frame::headers(1, &frame::get("/livez", "nobody"));
-                client.send([frame::preface(), get].concat());
-                assert_eq!(Http2Response::of(&mut client).rest(), b"ok\n");
-            } else {
-                client.send("GET /livez HTTP/1.1\r\nhost: localhost\r\n\r\n");
-                assert_eq!(client.reply().unwrap().status, 200);
-            }
-        }
-        assert!(server.wait().success());
-    }
+    let clone = server.git().clone_of("default");
+    clone.write("large", random(4 << 20));
+    let commit = clone.commit("Large");
+    let password = server.password("admin");
+    let output = stop_during(&mut server, Side::Client, |gate| {
+        let url = format!("https://admin:{password}@{gate}/config/default");
+        let mut command = clone.git.command(&clone.path);
+        command.args(["push", "--quiet", &url, "boot"]);
+        command
+    });
+    succeeds(output);
+    server = server.start_again(Options::default());
+    assert_eq!(server.git().clone_of("default").rev("HEAD"), commit);
 }
 
 #[test]
@@ -224,8 +184,6 @@ fn incomplete_handshakes_and_requests_do_not_delay_the_stop() {
     after_long_poll.send(poll(&format!("if-none-match: {etag}\r\n")));
     assert_eq!(after_long_poll.reply().unwrap().status, 304);
     after_long_poll.send("GET / HTTP/1.1\r\n");
-    let mut http2 = Raw::connect_http2(&server);
-    http2.send(&frame::preface()[..10]);
 
     let start = Instant::now();
     assert!(server.stop().success());

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use headers::Authorization;
 use headers::authorization::Credentials;
 
-use crate::fixture::{Raw, Reply, Server, eventually, frame};
+use crate::fixture::{Raw, Reply, Server, eventually};
 
 /// The number of failed logins that are not delayed.
 const FREE: usize = 5;
@@ -130,22 +130,6 @@ fn full_throttle_rejects_the_right_password_except_on_a_connection_that_has_used
 const GUESSES: u32 = 14;
 
 #[test]
-fn guesses_on_reset_http2_streams_are_counted() {
-    let server = Server::start_with_real_accounts();
-    let mut raw = Raw::connect_http2(&server);
-    let streams: Vec<u32> = (0..GUESSES).map(|number| 2 * number + 1).collect();
-    let guess = |stream: &u32| {
-        let password = authorization(&format!("cancelled{stream}"));
-        frame::headers(*stream, &frame::get("/config/", &password))
-    };
-    raw.send([frame::preface(), streams.iter().flat_map(guess).collect()].concat());
-    // By then, the other guesses are queued.
-    server.wait_for_log("unknown user or wrong password");
-    raw.send(streams.iter().flat_map(|stream| frame::reset(*stream)).collect::<Vec<u8>>());
-    assert_all_guesses_counted(&server);
-}
-
-#[test]
 fn guesses_on_closed_connections_are_counted() {
     let server = Server::start_with_real_accounts();
     let mut connections: Vec<Raw> = (0..GUESSES).map(|_| Raw::connect(&server)).collect();
@@ -155,11 +139,6 @@ fn guesses_on_closed_connections_are_counted() {
     }
     server.wait_for_log("unknown user or wrong password");
     drop(connections);
-    assert_all_guesses_counted(&server);
-}
-
-#[track_caller]
-fn assert_all_guesses_counted(server: &Server) {
     server.wait_for_log("throttling logins from 127.0.0.1 after 13 failed logins");
     let started = Instant::now();
     assert_eq!(server.curl("/config/").send().status, 200);

@@ -1,19 +1,13 @@
 //! The state that admission control tracks for each connection.
 
 use std::net::IpAddr;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::{Duration, Instant};
 
 use ecconfigd_tls::KeyId;
-use hyper::Request;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-
-use crate::Error;
-use crate::connection::read_ahead::ReadAhead;
-use crate::limits::MAX_UNAUTHENTICATED_HEADS;
-use crate::request_body::head_bytes;
 
 /// The origin for times that are stored in atomic integers.
 static EPOCH: LazyLock<Instant> = LazyLock::new(Instant::now);
@@ -29,9 +23,6 @@ pub struct ConnectedClient {
     is_authenticated: AtomicBool,
     /// The time of the last activity, in milliseconds since [`EPOCH`].
     last_active: AtomicU64,
-    /// The total size of the request heads that are waiting for authentication.
-    waiting_heads: AtomicUsize,
-    pub(crate) read_ahead: Arc<ReadAhead>,
     is_evicted: AtomicBool,
     evicted: Notify,
 }
@@ -44,8 +35,6 @@ impl ConnectedClient {
             login: Mutex::default(),
             is_authenticated: AtomicBool::new(false),
             last_active: AtomicU64::new(0),
-            waiting_heads: AtomicUsize::new(0),
-            read_ahead: Arc::default(),
             is_evicted: AtomicBool::new(false),
             evicted: Notify::new(),
         };
@@ -78,12 +67,8 @@ impl ConnectedClient {
 
     /// Marks the client as authenticated. Returns true the first time; later calls are nearly free.
     pub(crate) fn authenticate(&self) -> bool {
-        let is_first = !self.is_authenticated.load(Ordering::Relaxed)
-            && !self.is_authenticated.swap(true, Ordering::Relaxed);
-        if is_first {
-            self.read_ahead.lift_limit();
-        }
-        is_first
+        !self.is_authenticated.load(Ordering::Relaxed)
+            && !self.is_authenticated.swap(true, Ordering::Relaxed)
     }
 
     pub(crate) fn is_authenticated(&self) -> bool {
@@ -120,89 +105,5 @@ impl ConnectedClient {
     /// Returns when the connection is evicted.
     pub(crate) async fn evicted(&self) {
         self.evicted.notified().await;
-    }
-
-    /// Counts a request head until the client is authenticated, because HTTP/2 can deliver many at a time. A request
-    /// over the limit is dropped immediately, so that it holds no memory while its rejection is pending.
-    ///
-    /// # Errors
-    /// [`Error::TooManyLogins`] if too many bytes are already waiting.
-    pub(crate) fn count_head<B>(
-        self: &Arc<Self>,
-        request: Request<B>,
-    ) -> Result<CountedRequest<B>, Error> {
-        if self.is_authenticated.load(Ordering::Relaxed) {
-            return Ok((request, None));
-        }
-        let bytes = head_bytes(request.headers());
-        let before = self.waiting_heads.fetch_add(bytes, Ordering::Relaxed);
-        // Created before the check, so that dropping it also uncounts a rejected head.
-        let head = WaitingHead { client: self.clone(), bytes };
-        // A single head is always allowed, because it has already passed the connection's size limit.
-        if before == 0 || before + bytes <= MAX_UNAUTHENTICATED_HEADS {
-            Ok((request, Some(head)))
-        } else {
-            Err(Error::TooManyLogins)
-        }
-    }
-}
-
-/// A request and, if its head is being counted, the guard for that head.
-pub(crate) type CountedRequest<B> = (Request<B>, Option<WaitingHead>);
-
-/// Counts a request head as waiting for authentication. Drop it once the password has been checked.
-pub struct WaitingHead {
-    client: Arc<ConnectedClient>,
-    bytes: usize,
-}
-
-impl Drop for WaitingHead {
-    fn drop(&mut self) {
-        self.client.waiting_heads.fetch_sub(self.bytes, Ordering::Relaxed);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::net::Ipv4Addr;
-
-    use super::*;
-
-    fn request(bytes: usize) -> Request<()> {
-        Request::builder().header("x", "x".repeat(bytes)).body(()).unwrap()
-    }
-
-    fn client() -> Arc<ConnectedClient> {
-        ConnectedClient::new(Ipv4Addr::LOCALHOST.into())
-    }
-
-    #[test]
-    fn waiting_heads_of_an_unauthenticated_client_are_limited() {
-        let client = client();
-        let mut waiting = Vec::new();
-        while let Ok(counted) = client.count_head(request(8 << 10)) {
-            waiting.push(counted);
-        }
-        assert_eq!(waiting.len(), 3);
-        waiting.pop();
-        assert!(client.count_head(request(8 << 10)).is_ok());
-        waiting.clear();
-        assert_eq!(client.waiting_heads.load(Ordering::Relaxed), 0);
-    }
-
-    #[test]
-    fn one_large_head_or_many_small_ones_are_accepted() {
-        let client = client();
-        assert!(client.count_head(request(MAX_UNAUTHENTICATED_HEADS + 1)).is_ok());
-        let counted: Vec<_> = (0..64).map(|_| client.count_head(request(300))).collect();
-        assert!(counted.iter().all(Result::is_ok));
-    }
-
-    #[test]
-    fn request_heads_of_an_authenticated_client_are_not_counted() {
-        let client = client();
-        client.authenticate();
-        let counted: Vec<_> = (0..64).map(|_| client.count_head(request(16 << 10))).collect();
-        assert!(counted.iter().all(|counted| matches!(counted, Ok((_, None)))));
     }
 }

@@ -24,7 +24,7 @@ use crate::limits::{
 };
 use crate::quota::network;
 
-pub use self::client::{ConnectedClient, WaitingHead};
+pub use self::client::ConnectedClient;
 
 /// Lets the server accept connections even if [`RESERVED_DESCRIPTORS`] uses up the descriptor limit.
 const MIN_SLOTS: u64 = 16;

@@ -1,4 +1,4 @@
-//! HTTP/1 connections, which nodes use.
+//! The requests on a client's connection, which is handed to hyper and parked in turn.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -11,13 +11,12 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
-use super::delivery::Delivery;
 use super::parking::{self, Parking, PendingResponse};
 use super::poll_once::poll_once;
 use super::{Connection, Stream, all_responses_sent};
 use crate::Handler;
-use crate::in_flight::{HttpVersion, RequestsInFlight};
-use crate::limits::{HEAD_TIMEOUT, HTTP1_BUFFER, WRITE_TIMEOUT};
+use crate::in_flight::RequestsInFlight;
+use crate::limits::{HEAD_TIMEOUT, HTTP1_BUFFER};
 
 const CLOSE: HeaderValue = HeaderValue::from_static("close");
 
@@ -36,10 +35,9 @@ impl<H: Handler> Connection<H> {
         mut self,
         mut stream: Stream,
         has_unsent: &Arc<AtomicBool>,
-        delivery: &Delivery,
     ) -> hyper::Result<()> {
         // Boxed, so that the future's memory is freed while the connection is parked.
-        while let Some(parked) = Box::pin(self.until_parked(stream, has_unsent, delivery)).await? {
+        while let Some(parked) = Box::pin(self.until_parked(stream, has_unsent)).await? {
             let Some(open) = self.respond_parked(parked).await? else { break };
             stream = open;
         }
@@ -54,10 +52,8 @@ impl<H: Handler> Connection<H> {
         &mut self,
         stream: Stream,
         has_unsent: &Arc<AtomicBool>,
-        delivery: &Delivery,
     ) -> hyper::Result<Option<Parked>> {
-        let requests =
-            RequestsInFlight::new(HttpVersion::Http1, self.slot.client().read_ahead.clone());
+        let requests = Arc::new(RequestsInFlight::default());
         let parking = Parking::new(requests.clone(), has_unsent.clone());
         let service = self.service(&requests);
         let offering = parking.clone();
@@ -75,10 +71,6 @@ impl<H: Handler> Connection<H> {
             tokio::select! {
                 result = &mut connection => return result,
                 () = self.drain.requested() => {}
-                () = delivery.stalled(WRITE_TIMEOUT.get()) => {
-                    self.log_stalled();
-                    return Ok(());
-                }
             }
             tokio::select! {
                 result = &mut connection => return result,

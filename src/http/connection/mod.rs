@@ -1,11 +1,8 @@
-//! Serves one connection: the TLS handshake, then HTTP/1.1 or HTTP/2.
+//! Serves one connection: the TLS handshake, then HTTP/1.1.
 
-pub(crate) mod delivery;
 mod http1;
-mod http2;
 mod parking;
 mod poll_once;
-pub(crate) mod read_ahead;
 mod socket;
 
 use std::convert::Infallible;
@@ -19,24 +16,18 @@ use hyper::body::Incoming;
 use hyper::header::{CONNECTION, HeaderValue};
 use hyper::service::{Service, service_fn};
 use hyper::{Request, Response};
-use hyper_util::rt::{TokioIo, TokioTimer};
 use rustls::server::Acceptor;
 use tokio::net::TcpStream;
-use tokio::sync::Notify;
 use tokio::time::timeout;
 use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::server::TlsStream;
 
-use self::delivery::Delivery;
-use self::http2::StreamExecutor;
 use self::socket::Socket;
 use crate::Handler;
 use crate::admission::ConnectionSlot;
 use crate::drain::Drain;
-use crate::in_flight::{HttpVersion, RequestsInFlight};
-use crate::limits::{
-    HANDSHAKE_TIMEOUT, HEAD_TIMEOUT, HTTP2_WINDOW, LAST_REQUEST_TIMEOUT, MAX_HEAD, MAX_STREAMS,
-};
+use crate::in_flight::RequestsInFlight;
+use crate::limits::{HANDSHAKE_TIMEOUT, LAST_REQUEST_TIMEOUT};
 use crate::request_body::RequestBody;
 use crate::response_body::ResponseBody;
 
@@ -58,7 +49,7 @@ impl<H: Handler> Connection<H> {
         if let Err(error) = stream.set_nodelay(true) {
             tracing::debug!(%client, "connection from {client}: {error}");
         }
-        let socket = Socket::new(stream, self.slot.client().read_ahead.clone());
+        let socket = Socket::new(stream);
         let has_unsent = socket.has_unsent.clone();
         // Boxed, so that the handshake's memory is freed while the connection waits for requests.
         let handshake = Box::pin(self.handshake(socket));
@@ -82,15 +73,7 @@ impl<H: Handler> Connection<H> {
         }
         self.slot.client().record_activity();
 
-        let is_http2 = negotiated_protocol(&stream) == Some(b"h2");
-        let result = if is_http2 {
-            // Boxed, so that nodes, which use HTTP/1, do not pay for the larger HTTP/2 future.
-            Box::pin(self.http2(stream, &has_unsent)).await
-        } else {
-            let delivery = Arc::new(Delivery::default());
-            delivery.clone().watch(self.http1(stream, &has_unsent, &delivery)).await
-        };
-        if let Err(error) = result {
+        if let Err(error) = self.http1(stream, &has_unsent).await {
             tracing::debug!(%client, "connection from {client} closed: {error}");
         }
     }
@@ -122,52 +105,7 @@ impl<H: Handler> Connection<H> {
         tokio::spawn(async move { self.handler.serve_member(stream, key, self.client).await });
     }
 
-    /// At shutdown, a GOAWAY frame tells the client which requests will still be served. If the client does not close
-    /// the connection, it is closed once those responses have been sent.
-    async fn http2(mut self, stream: Stream, has_unsent: &AtomicBool) -> hyper::Result<()> {
-        let read_ahead = &self.slot.client().read_ahead;
-        read_ahead.limit();
-        let requests = RequestsInFlight::new(HttpVersion::Http2, read_ahead.clone());
-        let all_stalled = Arc::new(Notify::new());
-        let service = self.service(&requests);
-        let executor = StreamExecutor {
-            client: self.client,
-            requests: requests.clone(),
-            all_stalled: all_stalled.clone(),
-        };
-        let connection = hyper::server::conn::http2::Builder::new(executor)
-            .timer(TokioTimer::new())
-            .max_concurrent_streams(MAX_STREAMS)
-            .max_header_list_size(MAX_HEAD as u32)
-            .initial_stream_window_size(HTTP2_WINDOW)
-            .initial_connection_window_size(HTTP2_WINDOW)
-            // This detects dead clients, but does not close idle connections.
-            .keep_alive_interval(HEAD_TIMEOUT)
-            // Makes hyper poll for the next chunk only after everything before it has been sent.
-            .max_send_buf_size(1)
-            .serve_connection(TokioIo::new(stream), service);
-
-        tokio::pin!(connection);
-        tokio::select! {
-            result = &mut connection => return result,
-            () = self.drain.requested() => {}
-            () = requests.idle_for(HEAD_TIMEOUT) => {}
-            () = all_stalled.notified() => self.log_stalled(),
-        }
-
-        connection.as_mut().graceful_shutdown();
-        tokio::select! {
-            result = &mut connection => result,
-            () = all_responses_sent(&requests, has_unsent) => Ok(()),
-        }
-    }
-
-    fn log_stalled(&self) {
-        let client = self.client;
-        tracing::debug!(%client, "closed connection from {client}: it is not reading its responses");
-    }
-
-    /// The service for this connection's requests. With HTTP/2, each request runs in its own task.
+    /// The service for this connection's requests.
     fn service(
         &self,
         requests: &Arc<RequestsInFlight>,
@@ -187,22 +125,14 @@ impl<H: Handler> Connection<H> {
             let drain = drain.clone();
             let slot = slot.clone();
             let in_flight = requests.start();
-            let counted = slot.client().count_head(request);
             // Boxed to keep the futures that hold the request during a long poll small.
-            let counted = counted.map(|(request, head)| {
-                (Box::new(RequestBody::of(request, in_flight.clone())), head)
-            });
+            let request = Box::new(RequestBody::of(request, in_flight.clone()));
             async move {
-                let mut response = match counted {
-                    Ok((request, head)) => {
-                        handler.serve(client, &slot, request, head, &in_flight).await
-                    }
-                    Err(error) => handler.reject(client, error, &in_flight),
-                };
-                if drain.is_requested() && !in_flight.is_http2() {
+                let mut response = handler.serve(client, &slot, request).await;
+                if drain.is_requested() {
                     response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
                 }
-                let wrap = |body| ResponseBody::new(body, Delivery::current(), in_flight);
+                let wrap = |body| ResponseBody::new(body, in_flight);
                 Ok::<Response<ResponseBody>, Infallible>(response.map(wrap))
             }
         })

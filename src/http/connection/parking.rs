@@ -1,4 +1,4 @@
-//! During a long poll, an HTTP/1 connection is *parked*: it is detached from hyper until the response is ready.
+//! During a long poll, a connection is *parked*: it is detached from hyper until the response is ready.
 //!
 //! hyper holds 16 kB of buffers per connection, which is half the memory that a waiting node uses. hyper keeps no other
 //! state between requests, so a new hyper connection can continue where the old one stopped.

@@ -5,7 +5,7 @@ use std::task::{Context, Poll, Waker};
 
 /// Polls the work once, and returns a future for its result.
 ///
-/// With HTTP/1, hyper reads from the socket to detect a disconnect before it polls for the response. That read needs a
+/// hyper reads from the socket to detect a disconnect before it polls for the response. That read needs a
 /// new buffer if the request head still occupies the old one. Most requests are served from memory, so they complete
 /// on the first poll and release the buffer in time.
 pub(super) fn poll_once<F>(work: F) -> impl Future<Output = F::Output> + Unpin + use<F>

@@ -1,16 +1,15 @@
-//! A connection's socket, with a write timeout and a read-ahead limit.
+//! A connection's socket, with a write timeout.
 
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_io_timeout::TimeoutWriter;
 
-use super::read_ahead::ReadAhead;
 use crate::limits::WRITE_TIMEOUT;
 
 /// Writes fail if the peer reads nothing for [`WRITE_TIMEOUT`].
@@ -18,14 +17,13 @@ pub(crate) struct Socket {
     stream: Pin<Box<TimeoutWriter<TcpStream>>>,
     /// Whether there is output that the kernel has not accepted yet. hyper and rustls flush after the last write.
     pub(crate) has_unsent: Arc<AtomicBool>,
-    read_ahead: Arc<ReadAhead>,
 }
 
 impl Socket {
-    pub(crate) fn new(stream: TcpStream, read_ahead: Arc<ReadAhead>) -> Self {
+    pub(crate) fn new(stream: TcpStream) -> Self {
         let mut stream = TimeoutWriter::new(stream);
         stream.set_timeout(Some(WRITE_TIMEOUT.get()));
-        Self { stream: Box::pin(stream), has_unsent: Arc::default(), read_ahead }
+        Self { stream: Box::pin(stream), has_unsent: Arc::default() }
     }
 }
 
@@ -35,11 +33,7 @@ impl AsyncRead for Socket {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        ready!(self.read_ahead.poll_capacity(context));
-        let before = buffer.filled().len();
-        let result = self.stream.as_mut().poll_read(context, buffer);
-        self.read_ahead.record_read(buffer.filled().len() - before);
-        result
+        self.stream.as_mut().poll_read(context, buffer)
     }
 }
 

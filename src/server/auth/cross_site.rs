@@ -46,9 +46,8 @@ fn has_cross_site_metadata(headers: &HeaderMap) -> bool {
 /// Whether `origin` matches the request's host.
 fn is_same_origin<B>(request: &Request<B>, origin: &[u8]) -> bool {
     let host = request.headers().get(HOST).map(|host| host.as_bytes());
-    let authority = request.uri().authority().map(|authority| authority.as_str().as_bytes());
     let origin = origin.strip_prefix(b"https://").unwrap_or_default();
-    !origin.is_empty() && host.or(authority).is_some_and(|host| host.eq_ignore_ascii_case(origin))
+    !origin.is_empty() && host.is_some_and(|host| host.eq_ignore_ascii_case(origin))
 }
 
 /// The scheme and authority of a URL.

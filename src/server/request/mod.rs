@@ -30,8 +30,7 @@ pub(crate) fn require_get<B>(request: &Request<B>) -> Result<(), Error> {
 }
 
 /// Rejects a request with more than one host, because a proxy and this server could each use a different one. Also
-/// rejects an HTTP/1.1 request without a host; HTTP/1.0 and HTTP/2 do not require one (RFC 9112, section 3.2, and
-/// RFC 9113, section 8.3.1).
+/// rejects an HTTP/1.1 request without a host; HTTP/1.0 does not require one (RFC 9112, section 3.2).
 pub(crate) fn require_one_host<B>(request: &Request<B>) -> Result<(), Error> {
     let mut named = request.headers().get_all(HOST).iter();
     let first = named.next();
@@ -39,17 +38,10 @@ pub(crate) fn require_one_host<B>(request: &Request<B>) -> Result<(), Error> {
     if second.is_some() {
         return Err(bad("the request has more than one Host header"));
     }
-    let authority = request.uri().authority().map(|authority| authority.as_str().as_bytes());
-    match (request.version(), first) {
-        (Version::HTTP_11, None) => Err(bad("the request has no Host header")),
-        (Version::HTTP_2, Some(host))
-            if authority
-                .is_some_and(|authority| !host.as_bytes().eq_ignore_ascii_case(authority)) =>
-        {
-            Err(bad("the request's :authority and Host header differ"))
-        }
-        _ => Ok(()),
+    if first.is_none() && request.version() == Version::HTTP_11 {
+        return Err(bad("the request has no Host header"));
     }
+    Ok(())
 }
 
 fn bad(what: &str) -> Error {

@@ -36,7 +36,7 @@ fn create_commits(clone: &Clone) {
 fn pitfall_3_git_sends_large_pushes_chunked_after_a_probe() {
     let server = Server::start();
     for git in server.gits(&["2"]) {
-        let clone = git.option("http.version=HTTP/1.1").clone_of("default");
+        let clone = git.clone_of("default");
         let mut noise = vec![0; 3 << 20];
         getrandom::fill(&mut noise).unwrap();
         clone.write("large", &noise);

@@ -7,7 +7,7 @@ use std::thread;
 
 use nix::sys::signal::Signal;
 
-use crate::fixture::{Options, Raw, Server, TIMEOUT, authorization, frame, shortened};
+use crate::fixture::{Options, Raw, Server, TIMEOUT, authorization, shortened};
 
 #[test]
 fn pitfall_11_stalled_handshakes_time_out_and_do_not_block_other_clients() {
@@ -49,24 +49,15 @@ fn pitfall_12_request_on_an_open_connection_is_served_during_shutdown() {
     let mut server = Server::start();
     let mut fresh: Vec<Raw> = (0..4).map(|_| Raw::connect(&server)).collect();
     let mut used: Vec<Raw> = (0..4).map(|_| Raw::connect(&server)).collect();
-    let mut multiplexed: Vec<Raw> = (0..4).map(|_| Raw::connect_http2(&server)).collect();
     let request = request(&server);
     for raw in &mut used {
         raw.send(&request);
         assert_is_served(raw);
     }
-    let authorization = authorization(&server, "admin");
-    let (_, authorization) = authorization.trim_end().split_once(": ").unwrap();
-    let stream = [frame::preface(), frame::headers(1, &frame::get(PATH, authorization))].concat();
     server.signal(Signal::SIGTERM);
     server.wait_for("STOPPING=1");
     fresh.iter_mut().chain(&mut used).for_each(|raw| raw.send(&request));
-    multiplexed.iter_mut().for_each(|raw| raw.send(&stream));
     fresh.iter_mut().chain(&mut used).for_each(assert_is_served);
-    for raw in &mut multiplexed {
-        assert!(raw.take_until(b"# ecelerity.conf").is_some(), "closed without a response");
-    }
-    drop(multiplexed);
     assert!(server.wait().success());
 }
 

@@ -15,7 +15,7 @@ fn pitfall_1_packets_are_large_and_never_gzipped() {
     let v0 = [lines([format!("want {head} side-band-64k")], "0000"), line("done")].concat();
     let v2 = fetch_v2([format!("want {head}"), "done".into()]);
     for (version, body) in [("0", v0), ("2", v2)] {
-        let curl = upload_pack(&server, version).args(["--http1.1", "--raw"]);
+        let curl = upload_pack(&server, version).args(["--raw"]);
         let reply = post(curl.header("Accept-Encoding: gzip, br"), TYPE, body);
         assert_eq!((reply.status, reply.header("content-encoding")), (200, None));
         let writes = chunks(&reply.body);

@@ -21,16 +21,14 @@ const PATHS: [&str; 7] = [
 #[test]
 fn pitfall_13_every_response_has_a_date() {
     let server = Server::start();
-    for http in ["--http1.1", "--http2"] {
-        for path in PATHS.into_iter().chain(["/nowhere", "/config/default/boot/nowhere"]) {
-            let reply = server.curl(path).args([http]).send();
-            let mut headers = HeaderMap::new();
-            headers.insert("date", HeaderValue::from_str(reply.header("date").unwrap()).unwrap());
-            let date: SystemTime = headers.typed_get::<Date>().expect("an HTTP date").into();
-            let age = date.elapsed().unwrap_or_default();
-            assert!(age < Duration::from_secs(600), "{path}: {reply:?}");
-            assert!(reply.header("date").unwrap().ends_with(" GMT"));
-        }
+    for path in PATHS.into_iter().chain(["/nowhere", "/config/default/boot/nowhere"]) {
+        let reply = server.curl(path).send();
+        let mut headers = HeaderMap::new();
+        headers.insert("date", HeaderValue::from_str(reply.header("date").unwrap()).unwrap());
+        let date: SystemTime = headers.typed_get::<Date>().expect("an HTTP date").into();
+        let age = date.elapsed().unwrap_or_default();
+        assert!(age < Duration::from_secs(600), "{path}: {reply:?}");
+        assert!(reply.header("date").unwrap().ends_with(" GMT"));
     }
 }
 
@@ -127,20 +125,18 @@ fn pitfall_13_wrong_method_gets_an_allow_header() {
 #[test]
 fn pitfall_13_head_is_get_without_the_body() {
     let server = Server::start();
-    for http in ["--http1.1", "--http2"] {
-        for path in PATHS.into_iter().chain(["/config/default/boot/nowhere"]) {
-            let get = server.curl(path).args([http]).send();
-            let head = server.curl(path).args([http, "--head"]).send();
-            let comparable = |reply: &Reply| {
-                let mut headers = reply.headers.clone();
-                headers.retain(|(name, _)| name != "date");
-                (reply.status, headers)
-            };
-            assert_eq!(comparable(&head), comparable(&get), "{path}");
-            assert!(head.body.is_empty() && !get.body.is_empty(), "{path}");
-            let length = head.header("content-length").unwrap();
-            assert_eq!(length, get.body.len().to_string(), "{path}");
-        }
+    for path in PATHS.into_iter().chain(["/config/default/boot/nowhere"]) {
+        let get = server.curl(path).send();
+        let head = server.curl(path).args(["--head"]).send();
+        let comparable = |reply: &Reply| {
+            let mut headers = reply.headers.clone();
+            headers.retain(|(name, _)| name != "date");
+            (reply.status, headers)
+        };
+        assert_eq!(comparable(&head), comparable(&get), "{path}");
+        assert!(head.body.is_empty() && !get.body.is_empty(), "{path}");
+        let length = head.header("content-length").unwrap();
+        assert_eq!(length, get.body.len().to_string(), "{path}");
     }
 }
 

@@ -2,9 +2,12 @@
 
 use std::io::Write;
 
+use ecconfigd_http::limits::MAX_QUEUED;
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
+
 use crate::fixture::pack::Pack;
 use crate::fixture::post::{fetch_v2, line, lines, post, push_body, request_type};
-use crate::fixture::{Clone, Curl, Raw, Reply, Server, authorization, frame, succeeds};
+use crate::fixture::{Clone, Curl, Raw, Reply, Server, authorization, succeeds};
 
 #[test]
 fn pitfall_9_building_packs_does_not_block_other_requests() {
@@ -33,25 +36,11 @@ fn pitfall_9_building_packs_does_not_block_other_requests() {
 fn pitfall_10_full_queue_returns_503_with_retry_after() {
     let server = Server::start();
     let head = push_large_history(&server);
-    let authorization = authorization(&server, "admin");
-    let (_, authorization) = authorization.trim_end().split_once(": ").unwrap();
-    let fields = [("content-type", TYPE), ("git-protocol", "version=2")];
-    let post = frame::post("/config/default/git-upload-pack", authorization, &fields);
-    let request = |n: u32| {
-        [frame::open(2 * n + 1, &post), frame::last_data(2 * n + 1, &uncached_fetch(&head))]
-            .concat()
-    };
-    // The queue holds 1024 requests. These fill it before the last of the following requests arrives.
-    let _waiting: Vec<Raw> = (0..16)
-        .map(|_| {
-            let mut raw = Raw::connect_http2(&server);
-            raw.send(frame::preface());
-            raw.send((0..64).flat_map(request).collect::<Vec<u8>>());
-            raw
-        })
-        .collect();
-    let mut more: Vec<Raw> = (0..100).map(|_| request_pack(&server, &head)).collect();
-    let reply = more.last_mut().unwrap().reply().unwrap();
+    let (_, limit) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
+    setrlimit(Resource::RLIMIT_NOFILE, limit, limit).unwrap();
+    let mut waiting: Vec<Raw> =
+        (0..MAX_QUEUED + 100).map(|_| request_pack(&server, &head)).collect();
+    let reply = waiting.last_mut().unwrap().reply().unwrap();
     assert_eq!((reply.status, reply.header("retry-after")), (503, Some("5")));
     assert!(reply.text().contains("busy"), "{reply:?}");
     // Only requests for packs are rejected.
@@ -117,13 +106,11 @@ fn pitfall_10_body_sizes_are_limited() {
     let server = Server::start();
     let long = b"0000".repeat((8 << 20) / 4 + 1);
     for framing in ["Expect:", "Transfer-Encoding: chunked"] {
-        for http in ["--http1.1", "--http2"] {
-            let curl = upload_pack(&server).args([http]).header(framing);
-            let reply = post(curl, TYPE, &long);
-            assert_eq!(reply.status, 200, "{framing} {http}: {reply:?}");
-            let message = "ERR too-large: request is too large (the limit is 8388608 bytes)\n";
-            assert_eq!(&reply.text()[4..], message);
-        }
+        let curl = upload_pack(&server).header(framing);
+        let reply = post(curl, TYPE, &long);
+        assert_eq!(reply.status, 200, "{framing}: {reply:?}");
+        let message = "ERR too-large: request is too large (the limit is 8388608 bytes)\n";
+        assert_eq!(&reply.text()[4..], message);
     }
 }
 

@@ -34,21 +34,19 @@ while os.path.exists(sys.argv[1]):
 second_server_listens() {
     in_host_network ss --no-header --listening --tcp --numeric '( sport = :2028 )' | grep -q .
 }
-restart_with_idle_client() { # HTTP-VERSION
+restart_with_idle_client() {
     second_server &
     within 10 second_server_listens
-    curl_as admin "$1" --noproxy '*' --output /dev/null "$server/livez" \
+    curl_as admin --noproxy '*' --output /dev/null "$server/livez" \
         --output /dev/null http://127.0.0.1:2028/ 2>/dev/null || true &
     within 10 test -e "$WORK/elsewhere"
     took=$(restart_ms)
     rm "$WORK/elsewhere"
     within 10 not second_server_listens
 }
-for version in --http1.1 --http2; do
-    restart_with_idle_client "$version"
-    figure "restart with an idle client using $version: $took ms"
-    check "an idle client with $version does not delay the restart" [ "$took" -lt 5000 ]
-done
+restart_with_idle_client
+figure "restart with an idle client: $took ms"
+check "an idle client does not delay the restart" [ "$took" -lt 5000 ]
 
 in_host_network python3 -c '
 import socket, ssl, time

@@ -97,7 +97,7 @@ check_code 4 "status: 4 for a user who cannot inspect the process" as_nobody sta
 
 slow_upload() {
     # Start a push and delay its body.
-    { printf '0000' && sleep 4; } | curl_as admin --http1.1 --request POST --upload-file - \
+    { printf '0000' && sleep 4; } | curl_as admin --request POST --upload-file - \
         --header 'Content-Type: application/x-git-receive-pack-request' --header 'Expect:' \
         "$server/config/default/git-receive-pack"
 }

@@ -16,9 +16,9 @@ load_start() {
     # Large enough that responses are in progress when the server stops.
     seq 50000 | tee "$load_dir/expected" >"$load_dir/working-copy/default/large.conf"
     commit "$load_dir/working-copy" default/counter.conf "change 0" 2>/dev/null
-    load_client keep-alive-1 poll_keep_alive --http1.1
-    load_client keep-alive-2 poll_keep_alive --http1.1
-    load_client keep-alive-3 poll_keep_alive --http2
+    load_client keep-alive-1 poll_keep_alive
+    load_client keep-alive-2 poll_keep_alive
+    load_client keep-alive-3 poll_keep_alive
     load_client new-connection-1 poll_reconnecting
     load_client new-connection-2 poll_reconnecting
     load_client clone-1 clone_often "$load_dir/clone-1"
@@ -47,13 +47,13 @@ load_format='request %{http_code} %{exitcode} %{size_download} %{num_connects} %
 
 # Sends fifty requests over one connection. If the server closes it during a request, curl retries
 # silently, which only --verbose reveals.
-poll_keep_alive() { # HTTP-VERSION
+poll_keep_alive() {
     local transfers=()
     for _ in {1..50}; do
         transfers+=(--output /dev/null "$load_url")
     done
     while load_is_running; do
-        curl_as admin "$1" --verbose --write-out "$load_format" "${transfers[@]}" \
+        curl_as admin --verbose --write-out "$load_format" "${transfers[@]}" \
             2> >(grep -E 'Connection died|^curl: ' >&2) || true
     done
 }

@@ -8,8 +8,8 @@ use ecconfigd_api::query::{parameter, parameters};
 use ecconfigd_base::message::Message;
 use ecconfigd_control::limits::{MAX_LONG_POLL, MAX_QUERY_SUBCLUSTERS};
 use ecconfigd_control::{App, Caller, Error, node_identity, rollouts};
+use ecconfigd_http::RequestBody;
 use ecconfigd_http::response::{Body, JSON};
-use ecconfigd_http::{CountedStream, RequestBody};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::Action;
 use headers::HeaderMapExt;
@@ -106,7 +106,7 @@ impl StatusQuery {
             return Ok(status.respond(is_known, JSON));
         }
 
-        let share = app.quotas.long_polls.take(caller.client, 1)?;
+        let _share = app.quotas.long_polls.take(caller.client, 1)?;
         // The request may list several tags, but only the one that matched is needed.
         let known = status.tag().to_owned();
         let known_members = members::known_list(headers);
@@ -125,9 +125,7 @@ impl StatusQuery {
         });
         let status = long_poll.await?;
         let is_known = status.tag() == known;
-        let mut response = status.respond(is_known, JSON);
-        response.extensions_mut().insert(CountedStream(Arc::new(share)));
-        Ok(response)
+        Ok(status.respond(is_known, JSON))
     }
 }
 
