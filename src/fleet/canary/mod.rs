@@ -98,14 +98,12 @@ pub fn analyze(
         received.is_shared() || is_outage(&deferred, since) || is_outage(&failed, since)
     });
 
-    // An outage must not hold the rollout. So messages that it has deferred count, and so does a shared silence.
+    // Deferred messages count, so that an outage of the receivers does not hold the rollout. A silence is no evidence
+    // for the release, even if all nodes share it.
     let is_enough = |result: &GateResult| result.updated.messages >= thresholds.min_messages.max(1);
-    let has_inbound =
-        received.is_shared() || is_enough(&received.result) || is_enough(&rejected.result);
-    let has_outbound = delivered.is_shared()
-        || is_enough(&delivered.result)
-        || is_enough(&deferred.result)
-        || is_enough(&failed.result);
+    let has_inbound = is_enough(&received.result) || is_enough(&rejected.result);
+    let has_outbound =
+        is_enough(&delivered.result) || is_enough(&deferred.result) || is_enough(&failed.result);
 
     vec![
         conclude(rejected.result, rejected.test.verdict(horizon), has_inbound, updated),

@@ -453,7 +453,7 @@ fn one_silent_node_fails_its_wave() {
 
 #[test]
 fn plausible_silence_does_not_fail() {
-    assert_eq!(verdict(&[becomes(NOTHING)], &[becomes(NOTHING)]), Passed);
+    assert_eq!(verdict(&[becomes(NOTHING)], &[becomes(NOTHING)]), Inconclusive);
     let pauses = node(3, &[(60, NORMAL), (30, NOTHING), (60, NORMAL), (60, NOTHING)]);
     assert_eq!(verdict(&[pauses], &[steady()]), Inconclusive);
     let quiet = node(1, &[(5, Mail { received: 1, delivered: 1, ..NOTHING }), (60, NOTHING)]);
@@ -476,6 +476,18 @@ fn too_few_messages_are_inconclusive() {
         Inconclusive
     );
     assert_eq!(verdict(&[], &[steady()]), Inconclusive);
+}
+
+#[test]
+fn too_few_messages_are_inconclusive_after_a_mailing_has_ended() {
+    let last = Mail { received: 49, delivered: 49, ..NOTHING };
+    let ended_before_the_reload = [(60, NORMAL), (5, NOTHING), (60, NOTHING)];
+    let ended_after_the_reload = [(60, NORMAL), (5, NORMAL), (5, last), (55, NOTHING)];
+    for phases in [&ended_before_the_reload[..], &ended_after_the_reload] {
+        for others in [node(0, phases), steady()] {
+            assert_ne!(verdict(&[node(2, phases)], &[others]), Passed, "{phases:?}");
+        }
+    }
 }
 
 #[test]
