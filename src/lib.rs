@@ -18,7 +18,7 @@
 //! | | `subversion` | import, export and takeover from the original server |
 //! | storage | `replication` | the raft log, its write-ahead log, transport, membership and repair |
 //! | | `changes` | push rules, checks, proposals, secrets, and the commits that the server creates |
-//! | | `repository` | bare git repositories: quarantine, segments, fetch, repack; depends on no decision crate |
+//! | | `repository` | bare git repositories: quarantine, segments, fetch, repack |
 //! | | `worktree` | a node's working copy: scan, merge, swap, recover |
 //! | decisions | `api` (pure) | request, response, report and event types, and error codes |
 //! | | `settings` (pure) | `global/ecconfigd.conf` as one type |

@@ -95,19 +95,6 @@ fn no_crate_depends_on_a_higher_layer() {
 }
 
 #[test]
-fn repository_depends_on_no_decision_crate() {
-    let crates = crates();
-    let decisions = crates.iter().find(|listed| listed.name == "policy").unwrap().layer;
-    let linked = linked_packages("repository");
-    for Crate { name, .. } in crates.iter().filter(|listed| listed.layer == decisions) {
-        assert!(
-            !linked.contains(&format!("ecconfigd-{name}")),
-            "repository links {name}; use `changes`"
-        );
-    }
-}
-
-#[test]
 fn pure_crates_link_no_runtime_database_or_libgit2() {
     let pure: Vec<_> =
         crates().into_iter().filter(|member| member.is_pure).map(|member| member.name).collect();

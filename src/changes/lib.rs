@@ -9,7 +9,7 @@
 //! | `proposals` | changes that wait for approvals or for a time |
 //! | `prepare` | builds the commits that the server creates itself |
 //! | `settings` | loads the active settings from the history of `global` |
-//! | `store`, `overrides` | apply the changes in the log to the repositories |
+//! | `store` | applies the changes in the log to the repositories |
 //!
 //! A check that cannot accept a pack or a ref fails with the error that a repository has for that.
 //!
@@ -19,7 +19,6 @@
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
 mod checks;
-mod overrides;
 pub mod prepare;
 pub mod proposals;
 mod push_rules;
@@ -33,7 +32,6 @@ pub use checks::{
     check_proposal, compare_proposal, compare_revisions, known_nodes, preview_commit, scope_names,
     summarize_proposal, summarize_revisions, unaffected_by_release,
 };
-pub use overrides::{SnapshotOverrides, stored_overrides};
 pub use prepare::{ImportedHistory, NewFiles, PreparedChange, SavedFile, is_from_templates};
 pub use push_rules::{
     MAX_TREE_SIZE_CACHE_BYTES, OtherAuthorRevisions, PushPart, PushValidation, Pusher, Verdict,

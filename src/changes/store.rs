@@ -10,7 +10,6 @@ use ecconfigd_state::{Operation, Overrides, State, SubclusterChange};
 use parking_lot::Mutex;
 
 use crate::checks::CheckCaches;
-use crate::overrides::{self, from_stored, stored_overrides};
 use crate::proposals::ForecastCache;
 use crate::push_rules::TreeSizeCache;
 
@@ -35,12 +34,12 @@ impl Deref for ConfigStore {
 impl ConfigStore {
     /// See [`Store::open`].
     pub fn open(dir: PathBuf) -> Result<Self, Error> {
-        Store::open(dir, overrides::parse).map(Self::new)
+        Store::open(dir).map(Self::new)
     }
 
     /// See [`Store::open_for_member`].
     pub fn open_for_member(dir: PathBuf) -> Result<Self, Error> {
-        Store::open_for_member(dir, overrides::parse).map(Self::new)
+        Store::open_for_member(dir).map(Self::new)
     }
 
     fn new(store: Store) -> Self {
@@ -78,19 +77,19 @@ impl ConfigStore {
                 self.update_refs(name, &change.updates, &entry.author, quarantine)
             }
             Operation::Create(change) => {
-                let overrides = stored_overrides(&change.initial_overrides());
+                let overrides = change.initial_overrides();
                 self.create(name, &change.updates, &overrides, &entry.author, quarantine)
             }
             _ => self.change_overrides(name, |stored| {
-                let mut overrides = from_stored(stored).clone();
+                let mut overrides = stored.clone();
                 overrides.apply(entry);
-                stored_overrides(&overrides)
+                overrides
             }),
         }
     }
 
     /// Replaces the overrides of a subcluster.
     pub fn set_overrides(&self, name: &str, overrides: &Overrides) -> Result<(), Error> {
-        self.change_overrides(name, |_| stored_overrides(overrides)).map(drop)
+        self.change_overrides(name, |_| overrides.clone()).map(drop)
     }
 }

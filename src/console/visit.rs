@@ -5,7 +5,6 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use ecconfigd_api::{MemberStatus, RolloutPhase, RolloutStatus};
-use ecconfigd_changes::SnapshotOverrides;
 use ecconfigd_control::fleet::{self, FleetRow};
 use ecconfigd_control::node_reports::AllReports;
 use ecconfigd_control::{App, Error, rollouts};
@@ -93,7 +92,7 @@ impl Visit {
         let snapshots = self.app.store.snapshots();
         let global = rollouts::state_of(&self.app, GLOBAL);
         let states =
-            snapshots.iter().filter_map(|(_, snapshot)| snapshot.overrides().rollout.as_deref());
+            snapshots.iter().filter_map(|(_, snapshot)| snapshot.overrides.rollout.as_deref());
         let stops = states
             .filter(|state| state.started().is_none())
             .filter_map(|state| state.stop(&global));

@@ -201,15 +201,13 @@ impl StartingPoint {
         let mut is_restored = true;
         for (name, before) in self.snapshots {
             let now = store.get(name.as_str()).map(|subcluster| subcluster.snapshot());
-            if now.is_ok_and(|now| {
-                now.refs() == before.refs() && now.stored_overrides == before.stored_overrides
-            }) {
+            if now.is_ok_and(|now| now.refs() == before.refs() && now.overrides == before.overrides)
+            {
                 continue;
             }
             let refs = before.refs().iter().map(|value| (value.name.clone(), value.target));
             let refs = Vec::from_iter(refs);
-            is_restored &=
-                repair::restore(store, name.as_str(), &refs, &before.stored_overrides).is_ok();
+            is_restored &= repair::restore(store, name.as_str(), &refs, &before.overrides).is_ok();
         }
         is_restored
     }

@@ -7,7 +7,7 @@
 //! A change takes three steps:
 //!
 //! 1. The pushed pack is received into a [`Quarantine`] (`incoming`).
-//! 2. `ecconfigd_changes` checks it. This crate only stores, and depends on no crate that decides.
+//! 2. `ecconfigd_changes` checks it. This crate only stores.
 //! 3. [`Store::update_refs`] locks the refs, compares their old values, publishes the pack and updates the refs
 //!    (`updates`).
 //!
@@ -53,7 +53,6 @@ pub use repair::{
 pub use segments::{PackInProgress, PushedPack};
 pub use spool::{Spool, SpoolReader, SpoolWriter};
 pub use subclusters::{RemovedRepository, SnapshotHold, Store, Subcluster, SubclusterName};
-pub use updates::overrides::{ParseOverrides, StoredOverrides};
 pub use updates::{Applied, server_author, signature};
 
 /// Permissions of the files that this server adds to a repository.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ecconfigd_api::{GateVerdict, Release, RolloutOutcome, Timestamp};
 use ecconfigd_base::events;
-use ecconfigd_changes::{SnapshotOverrides, active_settings};
+use ecconfigd_changes::active_settings;
 use ecconfigd_fleet::rollout::{
     Planner, PlannerCommand, PlannerInput, PlannerStep, RepositoryHead, RolloutEvent, RolloutState,
     RolloutStates, TimeZones, TrafficRecorder, awaits_window,
@@ -300,7 +300,7 @@ impl LeaderState {
                 known.get(name).filter(|head| head.commit == commit).map(|head| head.content);
             let Some(content) = cached.or_else(|| content(app, name, commit)) else { continue };
             self.heads.insert(name.clone(), RepositoryHead { commit, revision, content });
-            if let Some(state) = snapshot.overrides().rollout.as_deref() {
+            if let Some(state) = snapshot.overrides.rollout.as_deref() {
                 states.insert(name.clone(), state.clone());
             }
         }

@@ -9,7 +9,6 @@ use ecconfigd_api::{
     RolloutStop,
 };
 use ecconfigd_base::time::time_zone;
-use ecconfigd_changes::SnapshotOverrides;
 use ecconfigd_fleet::probe;
 use ecconfigd_fleet::rollout::{
     RolloutState, RolloutStates, TimeZones, has_gates, replicated_status,
@@ -60,11 +59,7 @@ impl SubclusterRollout {
         Some(Self {
             newest: newest(own, global)?,
             state: state(own, global)?,
-            is_stored: own
-                .overrides()
-                .rollout
-                .as_ref()
-                .is_some_and(|state| state.stable().is_some()),
+            is_stored: own.overrides.rollout.as_ref().is_some_and(|state| state.stable().is_some()),
             global: state(global, global)?,
             epoch: app.log.state().epoch(),
             settings: AssignedSettings {
@@ -166,7 +161,7 @@ pub(crate) fn time_zones(settings: &Settings) -> TimeZones {
 /// The stored state of each readable subcluster.
 pub(super) fn states(app: &App) -> RolloutStates {
     let stored = |(name, snapshot): (String, Arc<Snapshot>)| {
-        Some((name, snapshot.overrides().rollout.as_deref()?.clone()))
+        Some((name, snapshot.overrides.rollout.as_deref()?.clone()))
     };
     snapshots(app).into_iter().filter_map(stored).collect()
 }
@@ -212,9 +207,9 @@ fn newest(own: &Snapshot, global: &Snapshot) -> Option<Release> {
 }
 
 fn state(own: &Snapshot, global: &Snapshot) -> Option<Arc<RolloutState>> {
-    if let Some(stored) = &own.overrides().rollout {
+    if let Some(stored) = &own.overrides.rollout {
         return Some(stored.clone());
     }
-    let global_state = global.overrides().rollout.as_deref();
+    let global_state = global.overrides.rollout.as_deref();
     Some(Arc::new(RolloutState::provisional(newest(own, global)?, global_state)))
 }

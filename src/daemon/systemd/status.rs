@@ -4,7 +4,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ecconfigd_changes::SnapshotOverrides;
 use ecconfigd_control::App;
 use ecconfigd_repository::{Snapshot, SubclusterName};
 use ecconfigd_settings::SettingsProblem;
@@ -43,7 +42,7 @@ impl Status {
         if all.len() > MAX_NAMED {
             parts.push(format!("{} more", all.len() - MAX_NAMED));
         }
-        match all.iter().filter(|(_, snapshot)| snapshot.overrides().conflict.is_some()).count() {
+        match all.iter().filter(|(_, snapshot)| snapshot.overrides.conflict.is_some()).count() {
             0 => {}
             in_conflict => parts.push(format!("{in_conflict} IN CONFLICT")),
         }

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use ecconfigd_api::{AuditAction, Impairment};
 use ecconfigd_base::message::ToMessage;
 use ecconfigd_base::metrics::METRICS;
-use ecconfigd_changes::{ImportedHistory, SnapshotOverrides, may_change_rules, prepare};
+use ecconfigd_changes::{ImportedHistory, may_change_rules, prepare};
 use ecconfigd_momentum::is_same_node;
 use ecconfigd_repository as repository;
 use ecconfigd_repository::{Applied, InlinePack, Quarantine};
@@ -177,7 +177,7 @@ fn pinned_elsewhere(local: &Member, command: &Command) -> Option<MemberInfo> {
 
 fn pinned_member(local: &Member, subcluster: &str) -> Option<MemberInfo> {
     let snapshot = local.machine.store.get(subcluster).ok()?.snapshot();
-    let master = snapshot.overrides().master.as_ref()?;
+    let master = snapshot.overrides.master.as_ref()?;
     local.member_infos().find(|member| is_same_node(&member.name, master))
 }
 

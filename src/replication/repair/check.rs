@@ -6,7 +6,6 @@ use std::pin::pin;
 use std::time::Duration;
 
 use ecconfigd_base::backoff::Backoff;
-use ecconfigd_changes::{SnapshotOverrides, stored_overrides};
 use ecconfigd_repository::{Error, SubclusterName, repair};
 use ecconfigd_state::State;
 use openraft::EntryPayload;
@@ -200,7 +199,7 @@ impl StateMachine {
         if self.differs_from_log(name) {
             return false;
         }
-        let is_intact = repair::is_intact(&self.store, name, &refs, &stored_overrides(&overrides));
+        let is_intact = repair::is_intact(&self.store, name, &refs, &overrides);
         if !is_intact.unwrap_or(false) {
             return false;
         }
@@ -223,7 +222,7 @@ impl StateMachine {
         let matches_disk = |state: &State| {
             let on_disk = snapshot.refs().iter().map(|value| (value.name.clone(), value.target));
             state.refs_of(name) == Some(on_disk.collect())
-                && state.overrides_of(name) == *snapshot.overrides()
+                && state.overrides_of(name) == snapshot.overrides
         };
         // Apply the remaining entries in memory, to see whether one of them leads to what is on disk.
         for entry in later {

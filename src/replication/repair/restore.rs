@@ -2,7 +2,6 @@
 
 use std::io;
 
-use ecconfigd_changes::stored_overrides;
 use ecconfigd_repository::repair;
 use ecconfigd_repository::{Error, Ref, RepairedRefs, Store};
 use ecconfigd_state::Overrides;
@@ -36,7 +35,7 @@ impl StateMachine {
             return Ok(());
         };
         let brought_online = self.blocking(name, move |store, name| {
-            repair::bring_online(store, name, &refs, &stored_overrides(&overrides))
+            repair::bring_online(store, name, &refs, &overrides)
         });
         let RepairedRefs { lost, manual } = brought_online.await?;
         repaired.damaged.extend(lost);
@@ -122,9 +121,8 @@ impl StateMachine {
     async fn is_intact(&self, name: &str, refs: &[Ref], overrides: &Overrides) -> bool {
         let refs = refs.to_vec();
         let overrides = overrides.clone();
-        let check = move |store: &Store, name: &str| {
-            repair::is_intact(store, name, &refs, &stored_overrides(&overrides))
-        };
+        let check =
+            move |store: &Store, name: &str| repair::is_intact(store, name, &refs, &overrides);
         self.blocking(name, check).await.unwrap_or(false)
     }
 

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use ecconfigd_base::backoff::Backoff;
 use ecconfigd_base::time::unix_now;
-use ecconfigd_changes::stored_overrides;
 use ecconfigd_repository::{Quarantine, RemovedRepository};
 use ecconfigd_state::{DeletedSubcluster, RETENTION_DAYS, State};
 use tokio::task;
@@ -77,8 +76,7 @@ fn fetch_deleted(
     let deleted = deleted.clone();
     let import = move |pack: &mut dyn BufRead| {
         let objects = Quarantine::receive_standalone(store.dir(), pack)?;
-        let overrides = stored_overrides(&deleted.overrides);
-        RemovedRepository::create(&store, &name, &deleted.ref_list(), &overrides, &objects)
+        RemovedRepository::create(&store, &name, &deleted.ref_list(), &deleted.overrides, &objects)
     };
     let fetched = local.machine.peers.get_objects(member, DELETED_OBJECTS, &request, import);
     local.runtime.block_on(fetched)

@@ -58,7 +58,7 @@ fn check_repository(store: &Store, name: &str) -> Result<(), Error> {
     let snapshot = subcluster.snapshot();
     let refs: Vec<Ref> =
         snapshot.refs().iter().map(|value| (value.name.clone(), value.target)).collect();
-    let is_intact = repair::is_intact(store, name, &refs, &snapshot.stored_overrides)?;
+    let is_intact = repair::is_intact(store, name, &refs, &snapshot.overrides)?;
     // A concurrent change causes a mismatch that is not damage.
     if is_intact || !Arc::ptr_eq(&snapshot, &subcluster.snapshot()) {
         Ok(())

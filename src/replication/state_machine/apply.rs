@@ -8,7 +8,7 @@ use std::io;
 use std::time::Duration;
 
 use ecconfigd_base::backoff::Backoff;
-use ecconfigd_changes::{ConfigStore, SnapshotOverrides, stored_overrides};
+use ecconfigd_changes::ConfigStore;
 use ecconfigd_repository::repair;
 use ecconfigd_repository::{Applied, Error, Head, InlinePack, Quarantine, SnapshotHold};
 use ecconfigd_state::{
@@ -383,8 +383,7 @@ impl StateMachine {
         let refs: Vec<_> = updates.map(|update| (update.name.clone(), update.new)).collect();
         let overrides = change.transaction().map(RefTransaction::initial_overrides);
         let overrides = overrides.unwrap_or_default();
-        match repair::restore(&self.store, &change.subcluster, &refs, &stored_overrides(&overrides))
-        {
+        match repair::restore(&self.store, &change.subcluster, &refs, &overrides) {
             Err(Error::Unreadable { .. }) => {
                 self.store.remove(&change.subcluster)?;
                 self.store.apply(change, quarantine)
@@ -418,7 +417,7 @@ impl StateMachine {
         let snapshot = subcluster.snapshot();
         let state = self.state.current();
         let visible = snapshot.refs().iter().map(|value| (value.name.clone(), value.target));
-        *snapshot.overrides() != state.overrides_of(name)
+        snapshot.overrides != state.overrides_of(name)
             || state.refs_of(name).is_some_and(|refs| refs != visible.collect())
     }
 
@@ -428,7 +427,7 @@ impl StateMachine {
             &self.store,
             name,
             &self.refs_of(name),
-            &stored_overrides(&self.state.current().overrides_of(name)),
+            &self.state.current().overrides_of(name),
         )
     }
 }

@@ -12,7 +12,7 @@ use ecconfigd_base::layout::Layout;
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_base::state_format;
 use ecconfigd_base::tunable::Tunable;
-use ecconfigd_changes::{ConfigStore, stored_overrides};
+use ecconfigd_changes::ConfigStore;
 use ecconfigd_repository::repair;
 use ecconfigd_repository::{Inbox, SnapshotHold};
 use ecconfigd_state::{Command, Operation, State, SubclusterState};
@@ -203,17 +203,16 @@ impl StateMachine {
         let names = subclusters.iter().map(|subcluster| subcluster.name.as_str());
         let hold = SnapshotHold::new(&self.store, names);
         for SubclusterState { name, refs, overrides } in &subclusters {
-            let overrides = stored_overrides(overrides);
             // This server has missed a deletion. Clients can fetch any object by its ID, so those of the deleted
             // subcluster must not stay in its successor's repository.
             if state.incarnation(name) != self.state.current().incarnation(name) {
-                repair::replace(&self.store, name, refs, &overrides, &self.layout.spool())
+                repair::replace(&self.store, name, refs, overrides, &self.layout.spool())
                     .map_err(io::Error::other)?;
             }
-            if repair::restore(&self.store, name, refs, &overrides).is_err() {
+            if repair::restore(&self.store, name, refs, overrides).is_err() {
                 // The repository may be damaged.
                 repair::isolate_corrupt_files(&self.store, name).map_err(io::Error::other)?;
-                repair::bring_online(&self.store, name, refs, &overrides)
+                repair::bring_online(&self.store, name, refs, overrides)
                     .map_err(io::Error::other)?;
             }
         }

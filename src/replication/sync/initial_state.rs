@@ -9,7 +9,6 @@ use ecconfigd_base::files;
 use ecconfigd_base::message::io_error;
 use ecconfigd_base::state_format;
 use ecconfigd_base::time::unix_now;
-use ecconfigd_changes::SnapshotOverrides;
 use ecconfigd_repository::{RemovedRepository, Store, SubclusterName, browse};
 use ecconfigd_state::{
     AuditIndex, DeletedSubcluster, MAX_PUSHERS, Pushers, State, StateTable, apply_command,
@@ -89,11 +88,8 @@ fn retained_subclusters(store: &Store) -> StateTable<DeletedSubcluster> {
     let describe = |removed: RemovedRepository| {
         let snapshot = removed.open(store).ok()?.snapshot();
         let refs = snapshot.refs().iter().map(|value| (value.name.clone(), value.target)).collect();
-        let deleted = DeletedSubcluster {
-            when: removed.since,
-            refs,
-            overrides: snapshot.overrides().clone(),
-        };
+        let deleted =
+            DeletedSubcluster { when: removed.since, refs, overrides: snapshot.overrides.clone() };
         Some((removed.name.to_string(), deleted))
     };
     // The newest repository of each name comes last, and replaces the others.

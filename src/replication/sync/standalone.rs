@@ -5,7 +5,7 @@
 use std::io;
 use std::time::Duration;
 
-use ecconfigd_changes::{Findings, SnapshotOverrides};
+use ecconfigd_changes::Findings;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_git::refs::BOOT;
 use ecconfigd_repository::Store;
@@ -136,7 +136,7 @@ pub(crate) fn differences(store: &Store, state: &State) -> Vec<Command> {
     let mut commands = Vec::new();
     for (name, snapshot) in store.snapshots() {
         let subcluster = name.to_string();
-        let overrides = snapshot.overrides().clone();
+        let overrides = snapshot.overrides.clone();
         let refs: Refs =
             snapshot.refs().iter().map(|value| (value.name.clone(), value.target)).collect();
         let is_same = state.refs_of(&subcluster).as_ref() == Some(&refs);

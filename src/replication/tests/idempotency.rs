@@ -3,7 +3,6 @@
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use ecconfigd_accounts::{AccountEdit, Password, Role, StoredAccount};
-use ecconfigd_changes::SnapshotOverrides;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_repository::{Applied, Author, Head, RefUpdate, Store};
 use ecconfigd_state::{
@@ -136,7 +135,7 @@ async fn second_of_two_concurrent_rollout_updates_is_rejected() {
     assert_eq!(outcomes[2], CommandResult::Rejected(Rejection::StaleRollouts("default".into())));
     assert!(matches!(outcomes[3], CommandResult::Applied(_)), "a retry succeeds");
     let snapshot = machine.store.get("default").unwrap().snapshot();
-    assert_eq!(serde_json::json!(snapshot.overrides())["rollout"]["attempt"], 1);
+    assert_eq!(serde_json::json!(snapshot.overrides)["rollout"]["attempt"], 1);
 }
 
 #[tokio::test]
@@ -180,7 +179,7 @@ async fn apply_and_replay(
         let outcomes = outcomes(machine, &changes[known..]).await;
         let snapshot = machine.store.get("default").unwrap().snapshot();
         let target = snapshot.get(BOOT).map(|reference| reference.target);
-        results.push((outcomes, target, snapshot.overrides().clone()));
+        results.push((outcomes, target, snapshot.overrides.clone()));
         machine.state = machine.state.restarted(state.clone(), u64::MAX).into();
     }
     results.try_into().unwrap()

@@ -2,11 +2,12 @@
 
 use ecconfigd_git::object_header::ObjectHeader;
 use ecconfigd_git::protocol::{Advertised, Id};
+use ecconfigd_state::Overrides;
 use git2::{ErrorCode, ObjectType, Oid, Repository};
 use serde::{Deserialize, Serialize};
 
 use super::ref_names;
-use crate::{BOOT, Error, RUNNING, StoredOverrides, SubclusterName};
+use crate::{BOOT, Error, RUNNING, SubclusterName};
 
 /// All refs at one point in time, sorted by name, with the newest revision and the overrides.
 #[derive(Debug, Default)]
@@ -15,7 +16,7 @@ pub struct Snapshot {
     /// The newest revision. `None` if the repository is empty.
     pub head: Option<Head>,
     /// The overrides of the subcluster.
-    pub stored_overrides: StoredOverrides,
+    pub overrides: Overrides,
 }
 
 /// A ref and its target.
@@ -45,18 +46,14 @@ impl RefValue {
 }
 
 impl Snapshot {
-    pub(crate) fn new(
-        mut refs: Vec<RefValue>,
-        head: Option<Head>,
-        overrides: StoredOverrides,
-    ) -> Self {
+    pub(crate) fn new(mut refs: Vec<RefValue>, head: Option<Head>, overrides: Overrides) -> Self {
         refs.sort_by(|left, right| left.name.cmp(&right.name));
-        Self { refs, head, stored_overrides: overrides }
+        Self { refs, head, overrides }
     }
 
     /// Returns a copy with different overrides.
-    pub(crate) fn with_overrides(&self, overrides: StoredOverrides) -> Self {
-        Self { refs: self.refs.clone(), head: self.head, stored_overrides: overrides }
+    pub(crate) fn with_overrides(&self, overrides: Overrides) -> Self {
+        Self { refs: self.refs.clone(), head: self.head, overrides }
     }
 
     /// Reads all branches and tags. Like git, it skips refs that point to missing objects.

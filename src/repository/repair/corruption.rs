@@ -11,9 +11,9 @@ use ecconfigd_base::files::{if_present, sync_dir};
 use git2::{Config, Odb, Oid};
 use sha1::{Digest, Sha1};
 
+use crate::BOOT;
 use crate::segments::ensure_dir;
 use crate::updates::{intent_record, overrides};
-use crate::{BOOT, ParseOverrides};
 
 /// The directory in the repository that corrupt files are moved to. A newer file replaces one with the same name.
 pub(super) const CORRUPT_DIR: &str = "ecconfigd-damaged";
@@ -32,16 +32,13 @@ const NUMERIC_SETTINGS: [&str; 2] = ["core.bigfilethreshold", "pack.deltacachesi
 type FileCheck<'a> = &'a dyn Fn(&Path) -> bool;
 
 /// Finds corrupt files other than objects.
-pub(crate) fn files(
-    repository: &Path,
-    parse_overrides: ParseOverrides,
-) -> io::Result<Vec<PathBuf>> {
+pub(crate) fn files(repository: &Path) -> io::Result<Vec<PathBuf>> {
     let checks: [(&str, FileCheck<'_>); 5] = [
         ("HEAD", &is_head),
         ("config", &is_config),
         ("packed-refs", &is_packed_refs),
         (intent_record::FILE, &|path| intent_record::read(parent_of(path)).is_ok()),
-        (overrides::FILE, &|path| overrides::read(parent_of(path), parse_overrides).is_ok()),
+        (overrides::FILE, &|path| overrides::read(parent_of(path)).is_ok()),
     ];
     let mut corrupt = Vec::new();
     for (name, is_intact) in checks {
@@ -287,15 +284,11 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         create_files(dir.path(), "default").unwrap();
         let path = dir.path().join("HEAD");
-        assert!(files(dir.path(), |_| Ok(Default::default())).unwrap().is_empty());
+        assert!(files(dir.path()).unwrap().is_empty());
         for content in ["ref: refs/hecds/boot\n", "ref: refs/heads/bopt\n", "ref: refs/heads/b", ""]
         {
             fs::write(&path, content).unwrap();
-            assert_eq!(
-                files(dir.path(), |_| Ok(Default::default())).unwrap(),
-                std::slice::from_ref(&path),
-                "{content}"
-            );
+            assert_eq!(files(dir.path()).unwrap(), std::slice::from_ref(&path), "{content}");
         }
     }
 

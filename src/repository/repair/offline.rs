@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use ecconfigd_base::files::{sync_dir, sync_tree};
 use ecconfigd_git::libgit2;
+use ecconfigd_state::Overrides;
 use git2::Repository;
 
 use super::{check, corruption, pack_indexes, restore};
@@ -17,7 +18,7 @@ use crate::refs::snapshot::ref_on_disk;
 use crate::subclusters::create::create_files;
 use crate::subclusters::store::Slot;
 use crate::updates::overrides;
-use crate::{Error, Quarantine, Ref, Store, StoredOverrides, SubclusterName};
+use crate::{Error, Quarantine, Ref, Store, SubclusterName};
 
 /// The refs that a repair corrected.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -33,13 +34,13 @@ pub fn is_intact(
     store: &Store,
     name: &str,
     refs: &[Ref],
-    overrides: &StoredOverrides,
+    overrides: &Overrides,
 ) -> Result<bool, Error> {
     let path = path_of(store, name)?;
     Ok(missing_files(&path).is_empty()
-        && corruption::files(&path, store.parse_overrides)?.is_empty()
+        && corruption::files(&path)?.is_empty()
         && refs_on_disk(&Repository::open_bare(&path)?, &[])? == refs
-        && overrides::read(&path, store.parse_overrides)? == *overrides
+        && overrides::read(&path)? == *overrides
         && corruption::objects(&path)?.is_empty()
         && find_missing_history(store, name, refs)?.is_none())
 }
@@ -79,8 +80,7 @@ pub fn isolate_corrupt_files(store: &Store, name: &str) -> Result<Vec<String>, E
         known.invalidate_handles();
     }
     corrupt.extend(rebuilt?);
-    let found =
-        [corruption::files(&path, store.parse_overrides)?, corruption::objects(&path)?].concat();
+    let found = [corruption::files(&path)?, corruption::objects(&path)?].concat();
     corrupt.extend(corruption::move_all_aside(&path, &found)?);
     corrupt.extend(create_missing_files(&path)?);
     Ok(corrupt)
@@ -117,7 +117,7 @@ pub fn bring_online(
     store: &Store,
     name: &str,
     refs: &[Ref],
-    overrides: &StoredOverrides,
+    overrides: &Overrides,
 ) -> Result<RepairedRefs, Error> {
     let name = SubclusterName::parse(name)?;
     let path = store.path(&name);

@@ -104,7 +104,7 @@ mod tests {
     #[test]
     fn repair_keeps_an_intact_pack_whose_index_is_corrupt() {
         let dir = tempfile::tempdir().unwrap();
-        let store = Store::open(dir.path().to_owned(), |_| Ok(Default::default())).unwrap();
+        let store = Store::open(dir.path().to_owned()).unwrap();
         let pack = create_pack(&dir.path().join("west"));
         let index = pack.with_extension("idx");
         let intact = fs::read(&index).unwrap();

@@ -6,12 +6,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use ecconfigd_git::protocol::Id;
+use ecconfigd_state::Overrides;
 
 use crate::refs::snapshot::ref_on_disk;
 use crate::updates::write_refs;
 use crate::{
-    Error, Quarantine, ReceiveOptions, RefUpdate, Store, StoredOverrides, Subcluster,
-    SubclusterName, add_objects, new_objects, server_author,
+    Error, Quarantine, ReceiveOptions, RefUpdate, Store, Subcluster, SubclusterName, add_objects,
+    new_objects, server_author,
 };
 
 /// A full ref name and its value.
@@ -60,7 +61,7 @@ pub fn restore(
     store: &Store,
     name: &str,
     refs: &[Ref],
-    overrides: &StoredOverrides,
+    overrides: &Overrides,
 ) -> Result<(), Error> {
     let subcluster = &*get_or_create(store, name)?;
     {
@@ -82,7 +83,7 @@ pub fn replace(
     store: &Store,
     name: &str,
     refs: &[Ref],
-    overrides: &StoredOverrides,
+    overrides: &Overrides,
     spool_dir: &Path,
 ) -> Result<(), Error> {
     let objects = copy_objects(store, name, refs, spool_dir);
@@ -116,7 +117,7 @@ fn get_or_create(store: &Store, name: &str) -> Result<Arc<Subcluster>, Error> {
         Err(Error::NoSubcluster(_)) => {}
         found => return found,
     }
-    store.create(name, &[], &StoredOverrides::default(), &server_author(), None)?;
+    store.create(name, &[], &Overrides::default(), &server_author(), None)?;
     store.get(name)
 }
 
@@ -178,7 +179,7 @@ mod tests {
         let tree = repository.find_tree(tree).unwrap();
         let ident = git2::Signature::now("admin", "admin@example.com").unwrap();
         let commit: Id = repository.commit(None, &ident, &ident, "", &tree, &[]).unwrap().into();
-        let store = Store::open(dir.path().to_owned(), |_| Ok(Default::default())).unwrap();
+        let store = Store::open(dir.path().to_owned()).unwrap();
         for name in ["refs/heads/a/b", "refs/heads/a", "refs/heads/a/b"] {
             let refs = [(name.to_owned(), commit)];
             repair(&store, &refs);
@@ -191,7 +192,7 @@ mod tests {
     #[test]
     fn restore_handles_directory_file_conflicts() {
         replace_conflicting_refs(|store, refs| {
-            restore(store, "west", refs, &StoredOverrides::default()).unwrap();
+            restore(store, "west", refs, &Overrides::default()).unwrap();
         });
     }
 
@@ -199,7 +200,7 @@ mod tests {
     fn offline_repair_handles_directory_file_conflicts() {
         replace_conflicting_refs(|store, refs| {
             take_offline(store, "west").unwrap();
-            bring_online(store, "west", refs, &StoredOverrides::default()).unwrap();
+            bring_online(store, "west", refs, &Overrides::default()).unwrap();
         });
     }
 }

@@ -5,13 +5,12 @@ use std::path::Path;
 
 use ecconfigd_base::files::{sync_dir, sync_tree};
 use ecconfigd_git::libgit2;
+use ecconfigd_state::Overrides;
 use git2::{Repository, RepositoryInitOptions};
 
 use super::store::{Slot, TEMP_PREFIX};
 use crate::updates::{overrides, write_refs};
-use crate::{
-    Applied, Author, Error, Quarantine, RefUpdate, Store, StoredOverrides, SubclusterName,
-};
+use crate::{Applied, Author, Error, Quarantine, RefUpdate, Store, SubclusterName};
 
 /// Larger files are not deltified, because the delta search would hold several of them in memory.
 const BIG_FILE_THRESHOLD: i64 = 16 << 20;
@@ -27,7 +26,7 @@ impl Store {
         &self,
         name: &str,
         updates: &[RefUpdate],
-        overrides: &StoredOverrides,
+        overrides: &Overrides,
         author: &Author,
         quarantine: Option<&Quarantine>,
     ) -> Result<Applied, Error> {
@@ -75,7 +74,7 @@ pub(super) fn create_repository(
     path: &Path,
     name: &SubclusterName,
     updates: &[RefUpdate],
-    overrides: &StoredOverrides,
+    overrides: &Overrides,
     author: &Author,
     quarantine: Option<&Quarantine>,
 ) -> Result<(), Error> {
@@ -86,7 +85,7 @@ pub(super) fn create_repository(
     }
     let transaction = write_refs::lock_and_compare(&repository, updates)?;
     write_refs::commit_refs(&repository, transaction, updates, author)?;
-    if overrides.value().is_some() {
+    if *overrides != Overrides::default() {
         overrides::write(path, overrides)?;
     }
     // libgit2 does not sync `HEAD` and `config`, which git needs to open the repository.

@@ -149,10 +149,7 @@ mod tests {
         let maintenance = Arc::new(MaintenanceQueue::default());
         let name = SubclusterName::new("default").unwrap();
         let path = dir.path().to_owned();
-        let subcluster = Subcluster::open(name, path, maintenance.clone(), Arc::default(), |_| {
-            Ok(Default::default())
-        })
-        .unwrap();
+        let subcluster = Subcluster::open(name, path, maintenance.clone(), Arc::default()).unwrap();
         let new = Oid::from_bytes(&[1; 20]).unwrap().into();
         let update = RefUpdate { name: "refs/heads/topic".into(), old: Id::ZERO, new };
 

@@ -9,12 +9,12 @@ use std::path::{Path, PathBuf};
 use ecconfigd_base::files::sync_dir;
 use ecconfigd_base::time::{format_utc, unix_now};
 use ecconfigd_git::protocol::Id;
+use ecconfigd_state::Overrides;
 
 use super::create::create_repository;
 use super::store::TEMP_PREFIX;
 use crate::{
-    Error, Quarantine, Ref, RefUpdate, Store, StoredOverrides, Subcluster, SubclusterName, repair,
-    server_author,
+    Error, Quarantine, Ref, RefUpdate, Store, Subcluster, SubclusterName, repair, server_author,
 };
 
 /// The directory for deleted repositories ([`ecconfigd_base::layout::Layout::removed`]), a sibling of the repositories
@@ -97,7 +97,7 @@ impl RemovedRepository {
         store: &Store,
         name: &str,
         refs: &[Ref],
-        overrides: &StoredOverrides,
+        overrides: &Overrides,
         objects: &Quarantine,
     ) -> Result<(), Error> {
         let name = SubclusterName::parse(name)?;
@@ -185,7 +185,7 @@ mod tests {
         let repositories = dir.path().join("repo");
         for count in 1..=3 {
             git2::Repository::init_bare(repositories.join("west")).unwrap();
-            let store = Store::open(repositories.clone(), |_| Ok(Default::default())).unwrap();
+            let store = Store::open(repositories.clone()).unwrap();
             store.remove("west").unwrap();
             assert_eq!(RemovedRepository::all(&repositories).len(), count);
         }
@@ -198,7 +198,7 @@ mod tests {
         for name in ["west", "east"] {
             git2::Repository::init_bare(repositories.join(name)).unwrap();
         }
-        let store = Store::open(repositories.clone(), |_| Ok(Default::default())).unwrap();
+        let store = Store::open(repositories.clone()).unwrap();
         store.remove("west").unwrap();
         store.remove("west").unwrap();
         File::create(repositories.join("own")).unwrap();

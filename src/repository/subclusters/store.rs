@@ -12,7 +12,7 @@ use tokio::sync::futures::OwnedNotified;
 
 use super::maintenance::MaintenanceQueue;
 use super::snapshot_hold::{HeldSnapshots, visible_snapshot};
-use crate::{Error, ParseOverrides, Snapshot, Subcluster, SubclusterName, SuspectedCorruption};
+use crate::{Error, Snapshot, Subcluster, SubclusterName, SuspectedCorruption};
 
 /// The name prefix of temporary directories, which are removed at startup.
 pub(crate) const TEMP_PREFIX: &str = ".new-";
@@ -29,7 +29,6 @@ pub struct Store {
     list_changed: Arc<Notify>,
     pub(super) maintenance: Arc<MaintenanceQueue>,
     suspected_corruption: Arc<SuspectedCorruption>,
-    pub(crate) parse_overrides: ParseOverrides,
     /// Whether other members can repair the repositories of this server.
     is_repaired_by_members: bool,
 }
@@ -66,20 +65,16 @@ impl Store {
     ///
     /// # Errors
     /// If `dir` cannot be read or cleaned up.
-    pub fn open(dir: PathBuf, parse_overrides: ParseOverrides) -> Result<Self, Error> {
-        Self::open_as(dir, parse_overrides, false)
+    pub fn open(dir: PathBuf) -> Result<Self, Error> {
+        Self::open_as(dir, false)
     }
 
     /// Like [`Store::open`], for a cluster member, which repairs corrupt repositories from other members.
-    pub fn open_for_member(dir: PathBuf, parse_overrides: ParseOverrides) -> Result<Self, Error> {
-        Self::open_as(dir, parse_overrides, true)
+    pub fn open_for_member(dir: PathBuf) -> Result<Self, Error> {
+        Self::open_as(dir, true)
     }
 
-    fn open_as(
-        dir: PathBuf,
-        parse_overrides: ParseOverrides,
-        is_repaired_by_members: bool,
-    ) -> Result<Self, Error> {
+    fn open_as(dir: PathBuf, is_repaired_by_members: bool) -> Result<Self, Error> {
         let store = Self {
             is_repaired_by_members,
             dir,
@@ -89,7 +84,6 @@ impl Store {
             list_changed: Arc::default(),
             maintenance: Arc::default(),
             suspected_corruption: Arc::default(),
-            parse_overrides,
         };
         store.remove_unfinished()?;
         store.rescan()?;
@@ -216,13 +210,7 @@ impl Store {
     ) -> Result<Subcluster, Error> {
         let maintenance = self.maintenance.clone();
         let suspected_corruption = self.suspected_corruption.clone();
-        Subcluster::open(
-            name.clone(),
-            path,
-            maintenance,
-            suspected_corruption,
-            self.parse_overrides,
-        )
+        Subcluster::open(name.clone(), path, maintenance, suspected_corruption)
     }
 
     fn reread_slot(&self, name: &SubclusterName, known: Arc<Subcluster>) -> Slot {

@@ -27,7 +27,7 @@ use crate::updates::{intent_record, overrides};
 use crate::{
     Applied, Author, BOOT, Error, Head, RefUpdate, Snapshot, SubclusterName, SuspectedCorruption,
 };
-use crate::{ParseOverrides, Quarantine, segments};
+use crate::{Quarantine, segments};
 
 /// A repository with the snapshot that its readers see.
 pub struct Subcluster {
@@ -44,7 +44,6 @@ pub struct Subcluster {
     pub(crate) segments: Segments,
     maintenance: Arc<MaintenanceQueue>,
     suspected_corruption: Arc<SuspectedCorruption>,
-    parse_overrides: ParseOverrides,
     writer: Mutex<()>,
     pub(crate) unsynced_files: UnsyncedFiles,
     /// Refs that were reset at startup because their objects were missing. Other members may still have the objects.
@@ -58,7 +57,6 @@ impl Subcluster {
         path: PathBuf,
         maintenance: Arc<MaintenanceQueue>,
         suspected_corruption: Arc<SuspectedCorruption>,
-        parse_overrides: ParseOverrides,
     ) -> Result<Self, Error> {
         let subcluster = Self {
             handles: Handles::new(path.clone(), libgit2::open),
@@ -67,7 +65,6 @@ impl Subcluster {
             unsynced_files: UnsyncedFiles::new(path.clone()),
             maintenance,
             suspected_corruption,
-            parse_overrides,
             name,
             path,
             snapshot: ArcSwap::default(),
@@ -258,7 +255,7 @@ impl Subcluster {
     /// # Errors
     /// [`Error::InConflict`] if it is.
     pub fn check_not_in_conflict(&self) -> Result<(), Error> {
-        match self.snapshot().stored_overrides.conflict {
+        match self.snapshot().overrides.conflict {
             Some(_) => Err(Error::InConflict(self.name().clone())),
             None => Ok(()),
         }
@@ -295,12 +292,12 @@ impl SubclusterWriter<'_> {
             revisions.move_to(repository, boot.target.into())?;
         }
         let head = revisions.head();
-        let overrides = overrides::read(&self.path, self.parse_overrides)?;
+        let overrides = overrides::read(&self.path)?;
 
         // Replaced before the snapshot, so that whoever sees the new head can look up its number.
         *self.revisions.write() = revisions;
         if let Some(author) = &overrides.conflict
-            && self.snapshot().stored_overrides.conflict.is_none()
+            && self.snapshot().overrides.conflict.is_none()
         {
             self.warn_conflict(author);
         }
@@ -339,11 +336,7 @@ impl SubclusterWriter<'_> {
                 renumbered = self.revisions.write().move_to(repository, boot.target.into())?;
             }
             let head = self.revisions.read().head();
-            self.publish_snapshot(Snapshot::new(
-                refs,
-                head,
-                self.snapshot().stored_overrides.clone(),
-            ));
+            self.publish_snapshot(Snapshot::new(refs, head, self.snapshot().overrides.clone()));
             Ok(Applied { unchanged: false, renumbered, head })
         })
     }

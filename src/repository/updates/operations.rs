@@ -2,8 +2,10 @@
 
 use std::fs;
 
+use ecconfigd_state::Overrides;
+
 use crate::objects::pack_list;
-use crate::{Applied, Author, Error, Quarantine, RefUpdate, Store, StoredOverrides};
+use crate::{Applied, Author, Error, Quarantine, RefUpdate, Store};
 
 impl Store {
     /// Updates all of these refs or none. That is visible to readers on return, and durable after [`Store::sync`].
@@ -24,7 +26,7 @@ impl Store {
     pub fn change_overrides(
         &self,
         name: &str,
-        change: impl FnOnce(&StoredOverrides) -> StoredOverrides,
+        change: impl FnOnce(&Overrides) -> Overrides,
     ) -> Result<Applied, Error> {
         self.get(name)?.writer().change_overrides(change)
     }

@@ -6,7 +6,6 @@ use ecconfigd_api::{
     NodeFailure, NodeState, ProposalStatus, RolloutPhase, RolloutStatus, RolloutStop,
 };
 use ecconfigd_base::time::unix_now;
-use ecconfigd_changes::SnapshotOverrides;
 use ecconfigd_control::approval;
 use ecconfigd_control::fleet::FleetRow;
 use ecconfigd_git::protocol::Id;
@@ -340,7 +339,7 @@ pub(super) fn of_subclusters(visit: &Visit) -> Vec<Incident<'_>> {
             continue;
         };
         let snapshot = subcluster.snapshot();
-        if let Some(author) = &snapshot.overrides().conflict {
+        if let Some(author) = &snapshot.overrides.conflict {
             let what = format!("{} has blocked pulls and commits", author.who);
             let hint = run("To end this, run ", &format!("eccfg subcluster resolve {name}")) + ".";
             let heading = Heading { badge: "CONFLICT", name, what: &what };

@@ -12,7 +12,6 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use ecconfigd_api::{NodeState, RolloutPhase, RolloutStatus};
-use ecconfigd_changes::SnapshotOverrides;
 use ecconfigd_control::Error;
 use ecconfigd_control::rollouts::{local_statuses, status};
 use ecconfigd_momentum::GLOBAL;
@@ -164,7 +163,7 @@ fn badge(
     nodes: Option<&ByState<CountedNodes<'_>>>,
 ) -> Phrase {
     let subcluster = visit.app.store.get(&status.subcluster);
-    if subcluster.is_ok_and(|subcluster| subcluster.snapshot().overrides().conflict.is_some()) {
+    if subcluster.is_ok_and(|subcluster| subcluster.snapshot().overrides.conflict.is_some()) {
         return Phrase::badge(Tone::Bad, "CONFLICT");
     }
     let mut states = NodeState::ALL.into_iter().zip(nodes.into_iter().flatten());

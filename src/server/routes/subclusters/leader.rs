@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ecconfigd_api::{Followers, Impairment, Leader, OverrideRequest};
-use ecconfigd_changes::SnapshotOverrides;
 use ecconfigd_control::subclusters::{self, Administrator};
 use ecconfigd_control::{App, Caller, Error};
 use ecconfigd_state::Operation;
@@ -20,7 +19,7 @@ pub(crate) async fn get(call: Call<'_>) -> HandlerResult {
 
 async fn leader_of(app: &Arc<App>, caller: &Caller, name: String) -> Result<Leader, Error> {
     let subcluster = app.subcluster(caller, name).await?;
-    let pinned = subcluster.snapshot().overrides().master.clone();
+    let pinned = subcluster.snapshot().overrides.master.clone();
     let pinned = pinned.and_then(|node| app.log.members().find(&node));
     let is_pinned = pinned.is_some();
     // An election may be under way.

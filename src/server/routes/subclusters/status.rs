@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use ecconfigd_api::query::{flag, parameters};
 use ecconfigd_api::{Assignment, AssignmentKind, NumberedCommit, ReleaseId, SubclusterHead};
-use ecconfigd_changes::SnapshotOverrides;
 use ecconfigd_control::changes::ChangeListener;
 use ecconfigd_control::rollouts::SubclusterRollout;
 use ecconfigd_control::subclusters::accepted;
@@ -61,7 +60,7 @@ fn head(name: &str, snapshot: &Snapshot) -> SubclusterHead {
         revision: snapshot.head.map(|head| head.revision),
         commit: snapshot.head.map(|head| head.commit),
         running: snapshot.get(RUNNING).map(|running| running.target),
-        conflict: snapshot.overrides().conflict.is_some(),
+        conflict: snapshot.overrides.conflict.is_some(),
         ..SubclusterHead::default()
     }
 }
@@ -90,7 +89,7 @@ fn assign(
     for head in heads.iter_mut().filter(|head| head.name != GLOBAL) {
         let Some(assignment) = assigned(&head.name) else {
             // Without `global` there is no assignment, and the newest revision may be unproven.
-            let state = snapshot(&head.name).and_then(|own| own.overrides().rollout.as_ref());
+            let state = snapshot(&head.name).and_then(|own| own.overrides.rollout.as_ref());
             if snapshot(GLOBAL).is_none() && state.is_some_and(|state| !state.follows_newest()) {
                 *head = SubclusterHead { name: head.name.clone(), ..unreadable_head(GLOBAL) };
             }
