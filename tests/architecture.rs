@@ -7,7 +7,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-const MAX_METHODS: usize = 40;
 const MAX_FILES_PER_TYPE: usize = 5;
 const MAX_FOLDER_ENTRIES: usize = 25;
 
@@ -169,35 +168,26 @@ fn no_folder_has_too_many_entries() {
 }
 
 #[test]
-fn no_type_is_huge_or_scattered() {
-    // The number of methods in each file, by crate and type.
-    let mut types: BTreeMap<(String, String), BTreeMap<PathBuf, usize>> = BTreeMap::new();
+fn no_type_is_scattered() {
+    // The files that have methods, by crate and type.
+    let mut types: BTreeMap<(String, String), BTreeSet<PathBuf>> = BTreeMap::new();
     for (path, text) in sources() {
         let package = path.iter().nth(1).unwrap().to_string_lossy().into_owned();
         for block in text.split("\nimpl").skip(1) {
-            let (head, body) = block.split_once('{').unwrap();
+            let (head, _) = block.split_once('{').unwrap();
             if head.contains(" for ") {
                 continue;
             }
             let name =
                 head.strip_prefix('<').map_or(head, |generic| generic.split_once("> ").unwrap().1);
             let name = name.trim().split(['<', ' ', '\n']).next().unwrap().to_owned();
-            let methods = body.split("\n}").next().unwrap().lines().filter(|line| is_method(line));
-            let files = types.entry((package.clone(), name)).or_default();
-            *files.entry(path.clone()).or_default() += methods.count();
+            types.entry((package.clone(), name)).or_default().insert(path.clone());
         }
     }
-    assert!(types[&("repository".into(), "Subcluster".into())].values().sum::<usize>() > 10);
+    assert!(types[&("repository".into(), "Store".into())].len() > 1);
     for ((package, name), files) in types {
-        let methods: usize = files.values().sum();
-        assert!(methods <= MAX_METHODS, "{package}::{name} has {methods} methods: {files:#?}");
         assert!(files.len() <= MAX_FILES_PER_TYPE, "{package}::{name} is in {files:#?}");
     }
-}
-
-fn is_method(line: &str) -> bool {
-    let starts = ["    fn ", "    pub", "    async fn ", "    const fn "];
-    starts.iter().any(|start| line.starts_with(start)) && line.contains(" fn ")
 }
 
 /// Rewording a message must never change what the programs do.

@@ -193,7 +193,7 @@ impl WorkingCopy {
 
     /// The local changes, excluding untracked files.
     pub fn tracked_changes(&self) -> Result<Vec<LocalChange>, Error> {
-        if self.checkouts.iter().all(|checkout| is_unchanged(self, checkout) == Some(true)) {
+        if self.checkouts.iter().all(|checkout| self.is_unchanged(checkout) == Some(true)) {
             return Ok(Vec::new());
         }
         tracing::debug!("the working copy differs from the index; comparing all files");
@@ -201,18 +201,16 @@ impl WorkingCopy {
         changes.retain(|change| change.status != FileStatus::Unknown);
         Ok(changes)
     }
-}
 
-/// A fast check for local changes. Nodes run it regularly, so it avoids listing directories and reading trees.
-/// Each file must match its index entry, and the entries must hash to the ID of the checked-out tree.
-fn is_unchanged(working_copy: &WorkingCopy, checkout: &Checkout) -> Option<bool> {
-    let index =
-        checkout.index(working_copy.generation).ok().filter(|index| !index.has_conflicts())?;
-    let entries = Vec::from_iter(index.iter());
-    let root = checkout.root_in(&working_copy.paths.tree);
-    let found = tree_id(&root, &open_directory(AT_FDCWD, &root)?, &entries, 0)?;
-    let head = checkout.head(working_copy.generation).ok().flatten()?;
-    Some(found == checkout.tree(head).ok()?)
+    /// A fast check for local changes. Nodes run it regularly, so it avoids listing directories and reading trees.
+    /// Each file must match its index entry, and the entries must hash to the ID of the checked-out tree.
+    fn is_unchanged(&self, checkout: &Checkout) -> Option<bool> {
+        let index = checkout.index(self.generation).ok().filter(|index| !index.has_conflicts())?;
+        let entries = Vec::from_iter(index.iter());
+        let root = checkout.root_in(&self.paths.tree);
+        let found = tree_id(&root, &open_directory(AT_FDCWD, &root)?, &entries, 0)?;
+        Some(found == checkout.tree(checkout.head(self.generation).ok()??).ok()?)
+    }
 }
 
 /// The status of a file. `Display` prints its one-letter code.
