@@ -14,14 +14,11 @@ import check
 import liveness
 import plan
 import remote_sites
-import scenario_nodes
-import scenario_waves
 import whole_system
 from administration import Administrator
 from client import Client
 from cluster import Cluster
 from connection import NoResponse
-from fleet import Fleet
 from history import OK, PUSH, READ, REJECTED, UNKNOWN, History
 from nemesis import Nemesis
 from parallel import Pusher
@@ -29,7 +26,6 @@ from parallel import Pusher
 REGISTERS = ["east", "west"]
 ALL_REGISTERS = [*REGISTERS, liveness.REGISTER]
 CLIENTS = 8
-SCENARIO_NODES = 8
 # Seconds after the last fault within which commits must be accepted again.
 RECOVERY_TIMEOUT = 30
 # Seconds to wait for a client's last request to finish.
@@ -43,12 +39,10 @@ def main():
     parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(1 << 32))
     parser.add_argument("--round-trip", type=int, default=0)
     parser.add_argument("--loss", type=float, default=0)
-    parser.add_argument("--nodes", type=int, default=SCENARIO_NODES)
     parser.add_argument("--pushers", type=int, default=0)
     parser.add_argument("--impaired-leader", action="store_true")
     parser.add_argument("--whole-system", action="store_true")
     parser.add_argument("--upgrade-from", type=Path)
-    parser.add_argument("--scenario", action="store_true")
     parser.add_argument("--remote-sites", action="store_true")
     parser.add_argument("--binaries", type=Path, required=True)
     parser.add_argument("--output-dir", type=Path, required=True, help=argparse.SUPPRESS)
@@ -62,8 +56,6 @@ def main():
             problems = whole_system.run(args)
         elif args.remote_sites:
             problems = remote_sites.run(args)
-        elif args.scenario:
-            problems = _scenario(args)
         else:
             problems = _run(args, history)
     except Exception:
@@ -85,17 +77,6 @@ def _command(parser, args):
             option = "--" + name.replace("_", "-")
             words += [option] if value is True else [option, str(value)]
     return shlex.join(words)
-
-
-def _scenario(args):
-    cluster = Cluster(args.members, args.binaries.resolve(), args.output_dir, args.seed, (0, 0, 0))
-    cluster.create([])
-    fleet = Fleet(cluster, args.nodes)
-    for step in [*scenario_nodes.STEPS, *scenario_waves.STEPS]:
-        started = time.monotonic()
-        result = step(fleet) or "ok"
-        print(f"{time.monotonic() - started:7.1f} s  {step.__name__.replace('_', ' ')}: {result}", flush=True)
-    return cluster.problems + check.logs(cluster.members)
 
 
 def _run(args, history):

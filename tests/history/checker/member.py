@@ -39,7 +39,6 @@ class Member:
         self.log = Path(directory, f"m{number}.log")
         self.child = None
         self.paused = False
-        self.clock_offset = 0
         self.is_read_replica = False
         etc = self.root / "opt/msys/ecelerity/etc"
         etc.mkdir(parents=True)
@@ -69,7 +68,7 @@ class Member:
             self.child = subprocess.Popen(
                 [*hosts.at(self.number), self.binaries / "ecconfigd", "--debug", "--root", self.root,
                  "--listen", f"0.0.0.0:{PORT}", *["--read-replica"] * self.is_read_replica],
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=_environment() | hosts.clock(self.clock_offset))
+                stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=_environment())
 
     def wait(self, timeout=60):
         """Waits until the server responds."""

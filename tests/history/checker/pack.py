@@ -23,11 +23,10 @@ def commit(parent, content, seconds, padding=b""):
     return _id(COMMIT, text), _pack([(COMMIT, text), (TREE, tree), *((BLOB, file) for _, file in files)])
 
 
-def push(parent, new, pack, branch=BRANCH, option=None):
+def push(parent, new, pack, branch=BRANCH):
     """The body of a git-receive-pack request."""
-    command = f"{parent} {new} {branch}\0 report-status"
-    sections = [f"{command} push-options", option] if option else [command]
-    return b"".join(b"%04x%s0000" % (len(line) + 4, line) for line in map(str.encode, sections)) + pack
+    command = f"{parent} {new} {branch}\0 report-status".encode()
+    return b"%04x%s0000" % (len(command) + 4, command) + pack
 
 
 def reason(response, branch=BRANCH):

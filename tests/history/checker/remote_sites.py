@@ -31,7 +31,7 @@ def run(args):
 
     _set_links(cluster, CUT)
     cluster.members[2].kill()
-    value = fleet.commit("good")
+    value = fleet.commit()
     until("the read replica reports that it is stale", lambda: _has(cluster, "/readyz", "behind since 20"))
     until("the read replica still serves files", lambda: _has(cluster, f"/config/fleet/boot/{pack.FILE}", "remote edit"))
     print("two of five servers accepted a commit, and the read replicas kept serving")
@@ -51,7 +51,7 @@ def _set_links(cluster, fault):
 
 def _commit(fleet):
     started = time.monotonic()
-    value = fleet.commit("good")
+    value = fleet.commit()
     acknowledged = time.monotonic() - started
     fleet.wait_for(value)
     return acknowledged, time.monotonic() - started

@@ -17,6 +17,8 @@ from .transcript import now
 MAIL_SERVER = Path(__file__).with_name("mail-server")
 # Seconds between the pulls of a node on a timer, and before an agent that has exited is restarted.
 INTERVAL = 1.5
+# Seconds by which the nodes' clocks are off, in turn. Nothing may depend on their agreeing with the servers' clocks.
+CLOCK_OFFSETS = (-7200, 0, 7200)
 
 
 class Load(NamedTuple):
@@ -48,7 +50,7 @@ class MailNode:
         self.environment = {"TREE": self.tree, "LOADS": self._loads, "ECCFG_PROBE": "off"}
         for command in ("check", "reload", "restart", "health"):
             self.environment[f"ECCFG_{command.upper()}"] = f"'{MAIL_SERVER}' {command}"
-        self.environment |= hosts.ENVIRONMENT
+        self.environment |= hosts.ENVIRONMENT | hosts.clock(CLOCK_OFFSETS[number % len(CLOCK_OFFSETS)])
         threading.Thread(target=self._supervise, daemon=True).start()
 
     @property
