@@ -62,7 +62,8 @@ def draw(folded):
     for line in folded.read_text().splitlines():
         stack, count = line.rsplit(" ", 1)
         frames = re.sub(r"(;__x64_sys_\w+);.*", r"\1", stack).split(";")
-        names = (re.sub(r"ecconfigd(::|_)|::h[0-9a-f]{16}.*|::\{\{closure\}\}", "", frame) for frame in frames if not RUNTIME.match(frame))
+        names = (re.sub(r"ecconfigd(::|_)|::h[0-9a-f]{16}.*|::\{\{closure\}\}", "", frame)
+                 for frame in frames if not RUNTIME.match(frame))
         lines.append(f"{';'.join(name for name, _ in itertools.groupby(names))} {count}\n")
     command = ["perl", FLAMEGRAPH, "--title", folded.stem, "--minwidth", "6", "--width", "1600"]
     folded.with_suffix(".svg").write_text(subprocess.check_output(command, input="".join(lines), text=True))

@@ -53,8 +53,8 @@ class Browser(webdriver.Chrome):
             if self.value("document.activeElement.closest('a, button')?.textContent ?? ''").startswith(label):
                 before = self.value("performance.timeOrigin")
                 webdriver.ActionChains(self).send_keys(Keys.ENTER).perform()
-                until(f"the page behind {label} has loaded",
-                      lambda: self.value(f"performance.timeOrigin != {before} && document.readyState == 'complete'"))
+                has_loaded = f"performance.timeOrigin != {before} && document.readyState == 'complete'"
+                until(f"the page behind {label} has loaded", lambda: self.value(has_loaded))  # noqa: B023 (called at once)
                 return self
             webdriver.ActionChains(self).send_keys(Keys.TAB).perform()
         raise AssertionError(f"cannot reach {label} with the keyboard: {self.text}")

@@ -168,7 +168,8 @@ class Changes(TestCase):
             self.assertNotIn(line, text, page)
 
         def traces():
-            return "for a copy in west" in self.server.request("/console/audit").text, self.server.get("/subclusters/west/secret-keys")
+            audit = self.server.request("/console/audit").text
+            return "for a copy in west" in audit, self.server.get("/subclusters/west/secret-keys")
 
         before = traces()
         browser = self.browser.open("/console/cherry-pick?s=default&r=2&to=west")

@@ -52,7 +52,7 @@ class Metrics(TestCase):
         panels = json.loads((MONITORING / "dashboard.json").read_text())["panels"]
         expressions = [name + "_count" * bool(histogram) for name, histogram in DOCUMENTED]
         for expression in expressions + [target["expr"] for panel in panels for target in panel["targets"]]:
-            until(f"{expression} has a value", lambda: query(expression))
+            until(f"{expression} has a value", lambda: query(expression))  # noqa: B023 (called at once)
         for expression, values in {
             "ecconfigd_is_leader": [0, 0, 1],
             'ecconfigd_head_revision{subcluster="default"}': [3] * 3,
@@ -61,7 +61,7 @@ class Metrics(TestCase):
             'ecconfigd_validation_total{severity="error"}': [0, 0, 1],
             'ALERTS{alertstate="firing",alertname=~".*(ReloadFailed|RolloutStopped)"}': [1, 1],
         }.items():
-            until(f"{expression} is {values}", lambda: query(expression) == values)
+            until(f"{expression} is {values}", lambda: query(expression) == values)  # noqa: B023 (called at once)
 
         self.assertRegex(leader.ecconfigd("members", "--nagios"), r"^ECCONFIGD OK - 3 of 3 .* \| well=3;;;0;3 behind=")
         third.kill()

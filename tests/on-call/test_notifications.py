@@ -46,7 +46,8 @@ class Notifications(TestCase):
         create_certificate(server.certificate, server.certificate.with_suffix(".key"), days=5)
         server.start()
         until("the certificate warning arrives", lambda: receiver.events("ok", event="certificate") and is_idle(server))
-        self.assertEqual([it["event"] for it in receiver.events("ok")], ["rollout_stopped", "node_failed", "drift", "commit", "certificate"])
+        self.assertEqual([it["event"] for it in receiver.events("ok")],
+                         ["rollout_stopped", "node_failed", "drift", "commit", "certificate"])
         last = receiver.requests[-1]
         self.assertEqual(last.headers["X-Ecconfigd-Signature"], "sha256=" + hmac.digest(b"hidden-key", last.body, "sha256").hex())
         self.assertNotIn("hidden-", server.request("/console/notifications").text + (server.root / "log").read_text())
@@ -71,7 +72,7 @@ class Notifications(TestCase):
                                      ("mta2", {"error": "reload failed", "failure": {"stage": "reload"}}, "admin"),
                                      ("mta3", {"agent": {"health": "unhealthy"}}, None)]:
             server.report(node, commit, **report)
-            [event] = until("node_failed arrives", lambda: receiver.events("ok", nodes=[node]))
+            [event] = until("node_failed arrives", lambda: receiver.events("ok", nodes=[node]))  # noqa: B023 (called at once)
             self.assertEqual(event["author"], author)
 
     def test_loopback_and_unverified_receivers_are_rejected_by_default(self):

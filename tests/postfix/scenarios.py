@@ -36,7 +36,7 @@ def assert_completes(fleet):
     code, status = fleet.wait()
     assert (code, status["state"]) == (0, "complete"), f"the rollout is {status['state']}: {status['reason']}"
     for node in fleet.nodes:
-        until(f"{node.name} serves mail with the change", lambda: node.sender.attempts[-1].saw_change)
+        until(f"{node.name} serves mail with the change", lambda: node.sender.attempts[-1].saw_change)  # noqa: B023 (called at once)
         assert node.reloads() == 1, f"{node.name} was reloaded {node.reloads()} times"
     starts = [node.exposed()[0].began - fleet.committed for node in fleet.nodes]
     fleet.figure("the nodes served the change after " + ", ".join(f"{start:.0f}" for start in starts) + " s")

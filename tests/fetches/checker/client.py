@@ -2,7 +2,7 @@
 
 from concurrent.futures import ThreadPoolExecutor
 
-from git import try_git, git
+from git import git, try_git
 
 
 class Pair:

@@ -91,9 +91,11 @@ class Administrator(threading.Thread):
         ending = self.rng.choice(endings)
         members = range(len(self.cluster.members))
         with ThreadPoolExecutor(2 * len(members)) as pool:
-            pushes = [pool.submit(self._push, f"{name}-during-{member}", head, login, member, ending[0].record) for member in members]
+            pushes = [pool.submit(self._push, f"{name}-during-{member}", head, login, member, ending[0].record)
+                      for member in members]
             self._send(*ending)
-            pushes += [pool.submit(self._push, f"{name}-after-{member}", head, login, member, ending[0].record) for member in members]
+            pushes += [pool.submit(self._push, f"{name}-after-{member}", head, login, member, ending[0].record)
+                       for member in members]
         for push in pushes:
             push.result()
 
@@ -193,7 +195,8 @@ class Administrator(threading.Thread):
             problems.append("the serial numbers of the audit log have gaps or duplicates")
         members = self.cluster.members
         # Nodes may still be saving files.
-        problems += [f"the audit log differs on {member.name}" for member in members if self.audit_log(member.number)[:len(records)] != records]
+        problems += [f"the audit log differs on {member.name}" for member in members
+                     if self.audit_log(member.number)[:len(records)] != records]
         finals = {member.name: self._final(member) for member in members}
         texts = [(record["serial"], record["what"] + " ") for record in records if record["action"] != "commit"]
 
