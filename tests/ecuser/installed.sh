@@ -1,7 +1,9 @@
+# shellcheck shell=bash
 # The preamble of every script in these tests. It runs as root in its own namespaces, and sets up a host
 # with the package (from $PROGRAMS and $SOURCES) and the accounts ecuser and other.
 set -eu
 # The mounts below hide a checkout in one of their directories, so open it first.
+# shellcheck disable=SC2153 # the test sets both in the environment
 exec {programs}<"$PROGRAMS" {sources}<"$SOURCES"
 mount -t tmpfs -o mode=0755 none /srv
 for file in passwd group; do

@@ -1,7 +1,9 @@
+# shellcheck shell=bash
 # Runs every command of ecconfigd as root does: without --root, and with a home directory that ecuser cannot enter.
 # Each line that starts with `root` counts as the test of its command.
 install -d -m 0700 /srv/home
-cd /srv/home
+cd /srv/home || exit
+# shellcheck disable=SC2154 # installed.sh runs first and sets both
 export HOME=/srv/home PATH=$sbin:$bin:$PATH
 echo '[user]' >.gitconfig
 state=/var/ecconfigd
@@ -20,7 +22,8 @@ start() {
     ecconfigd --listen 127.0.0.1:2027 2>>log &
     server=$!
     until ecconfigd ping --quiet; do
-        kill -0 "$server" && sleep 0.1 || { cat log; exit 1; }
+        kill -0 "$server" || { cat log; exit 1; }
+        sleep 0.1
     done 2>/dev/null
 }
 stop() {

@@ -47,5 +47,6 @@ host_create
 host_start_plain
 actions plain
 in_host /etc/init.d/ecconfigd start >/dev/null
+# shellcheck disable=SC2016 # the host's shell expands it
 sh_in_host 'kill -STOP $(cat /run/ecconfigd.pid)'
 waits plain 7

@@ -117,9 +117,11 @@ in_host rm "$drop_in/panic.conf"
 in_host systemctl daemon-reload
 check "the service is stopped for the last time" in_host systemctl stop ecconfigd.socket ecconfigd.service
 
-for id in $(sed -n 's/^-- //p' "$catalog"); do
+mapfile -t ids < <(sed -n 's/^-- //p' "$catalog")
+for id in "${ids[@]}"; do
     subject=$(sed -n "/^-- $id/,/^$/s/^Subject: //p" "$catalog")
     # The journal substitutes values for the catalog's fields.
+    # shellcheck disable=SC2001 # a glob cannot repeat a character class
     pattern=$(sed 's/@[A-Z_]*@/.*/g' <<<"$subject")
     check_output "Subject: $pattern" "explained: $subject" explained "$id"
     check_equal "" "$(explained "$id" | grep -E '@[A-Z_]+@' || true)" "all of its fields are filled in"

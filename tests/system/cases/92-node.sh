@@ -108,13 +108,13 @@ check_equal "" "$(foreign_files)" "ecuser now owns them"
 received_commands >/dev/null
 
 change default/timer.conf three
-in_host touch $mail_server/hangs
+in_host touch "$mail_server/hangs"
 check_code 1 "the pull fails if the mail server hangs" pull
 check "the files are still updated" has default/timer.conf three
 check_output 'the mail server failed to reload' "systemctl status shows the failed reload" status eccfg-pull
 check_output 'the mail server is not responding' "the command's output is included" status eccfg-pull
 check_code 1 "the next pull also fails" pull
-in_host rm $mail_server/hangs
+in_host rm "$mail_server/hangs"
 received_commands >/dev/null
 check "the pull succeeds once the mail server responds" pull
 check_equal "ecuser: /tmp/2025 config reload" "$(received_commands)" "the pending reload runs"
@@ -127,12 +127,12 @@ check_equal "Threads = 4" "$(saved show running:manager/running.conf)" "it saves
 check_output '^ecuser ' "it commits as ecuser" saved log --format='%an ' running
 check "a second run succeeds" put_running
 check_equal 1 "$(saved rev-list --count running)" "an unchanged configuration is not saved again"
-in_host touch $mail_server/hangs
+in_host touch "$mail_server/hangs"
 since=$(now)
 check_code 1 "it fails if the mail server hangs" put_running
 check_output '  the mail server is not responding' "the status shows the error" status eccfg-put-running
 check_output '  the mail server is not responding' "the journal shows the error" unit_log eccfg-put-running
-in_host rm $mail_server/hangs
+in_host rm "$mail_server/hangs"
 
 for service in eccfg-pull eccfg-put-running; do
     check_equal "cap_chown cap_dac_read_search cap_setgid cap_setuid" "$(unit CapabilityBoundingSet $service)" \

@@ -131,6 +131,7 @@ check "install.md: git gc, with a strict umask" at cm1 sh_in_host "umask 027; $(
 check_equal "" "$(at cm1 in_host find /var/ecconfigd/repo ! -user ecuser)" "the server still owns its repositories"
 
 hint() { # PATTERN: prints the matching command of the last error
+    # shellcheck disable=SC2016 # the backticks are literal
     grep '^fatal: ' "$WORK/stopped" | grep -o '`[^`]*`' | tr -d '`' | grep -e "$1"
 }
 erase() {

@@ -8,6 +8,7 @@
 read_blocks postfix.md
 # Each block has its own shell, but the reader has one.
 variables=$(grep -E '^(export )?[A-Za-z_]+=' "$blocks/01")
+# shellcheck disable=SC2016 # the shell that runs the block expands it
 sed -i 's/^\(.*[^ ]\) *# fails$/code=0; \1 || code=$?; test $code = 1/' "$blocks"/*
 guide() { # NUMBER
     { echo "$variables" && cat "$blocks/0$1"; } >"$WORK/block"

@@ -3,7 +3,7 @@
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 
 running() {
-    ps -e -o comm= | grep -E 'systemd|ecconfigd|curl|git' || true
+    pgrep --list-name 'systemd|ecconfigd|curl|git' | cut -d' ' -f2- || true
     cut -d' ' -f2 /proc/self/mounts
     ip netns list
 }

@@ -1,5 +1,4 @@
 # The preamble of every case.
-# shellcheck source-path=SCRIPTDIR/..
 set -eEuo pipefail
 trap 'echo "       | ${BASH_SOURCE[0]}, line $LINENO: exited with $?"' ERR
 cd "$(dirname "${BASH_SOURCE[0]}")/.."

@@ -9,6 +9,7 @@ old_secret='the old password'
 
 # Prints the path of a layer with those programs, and creates it on first use.
 old_layer() {
+    # shellcheck disable=SC2016 # the layer's shell expands it
     layer_with old-site '
         mkdir -p /root/.ssh && cd /root/.ssh && ssh-keygen -q -t ed25519 -N "" -f id_ed25519
         cp id_ed25519.pub authorized_keys
@@ -33,6 +34,7 @@ old_host() {
     echo '0 0 * * * root /opt/msys/ecelerity/bin/ec_rotate' >>"$host_root/etc/cron.d/msys-ecelerity"
     printf '%s\n' '* * * * * root /opt/msys/ecelerity/bin/eccfg pull --auto' '0 1 * * * root /opt/msys/ecelerity/bin/ec_rotate' |
         original_file 0644 /etc/cron.d/msys-ecelerity-cluster-mgr
+    # shellcheck disable=SC2016 # the init script expands it
     printf '#!/bin/sh\n### BEGIN INIT INFO\n# Provides: eccfg\n### END INIT INFO\necho "$1" >/run/eccfg-action\n' |
         original_file 0755 /etc/init.d/eccfg
     in_host ln -s ../init.d/eccfg /etc/rc3.d/S86eccfg

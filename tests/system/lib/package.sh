@@ -69,9 +69,11 @@ enable_socket() {
 # Checks that an upgrade restarts what is running and starts nothing. Leaves the host without an init system.
 check_upgrade_keeps_states() { # UPGRADE-COMMAND…
     local pid units=(ecconfigd.{socket,service} eccfg-{helper.socket,pull.timer,watch.service,put-running.timer})
+    # shellcheck disable=SC2317 # called by starts_nothing
     start_times() {
         in_host systemctl show --property=ActiveState,ConditionTimestampMonotonic "${units[@]}"
     }
+    # shellcheck disable=SC2317 # called by check
     starts_nothing() {
         start_times >"$WORK/start-times" && "$@" && start_times | diff "$WORK/start-times" -
     }

@@ -32,6 +32,7 @@ passed=$(grep -c '^pass' "$WORK/results" || true)
 failed=$(grep -c '^fail' "$WORK/results" || true)
 printf '\n== figures\n'
 [ ! -e "$WORK/figures" ] || cat "$WORK/figures"
+# shellcheck disable=SC2153 # tests/system/run exports BEGAN
 echo "total time: $(($(date +%s) - BEGAN)) s"
 printf '\n'
 sed -n 's/^fail /failed: /p' "$WORK/results"
