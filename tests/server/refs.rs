@@ -317,6 +317,22 @@ fn loser_of_a_race_changes_nothing() {
 }
 
 #[test]
+fn commit_that_git_has_signed_is_stored_unchanged() {
+    let (server, clone) = server_and_clone();
+    clone.write("a.txt", "a\n");
+    clone.commit("Add a file");
+    let header = "gpgsig -----BEGIN PGP SIGNATURE-----\n \n iHUEABYK\n -----END PGP SIGNATURE-----";
+    let unsigned = succeeds(clone.git(&["cat-file", "commit", "HEAD"]));
+    let signed = unsigned.replacen("\n\n", &format!("\n{header}\n\n"), 1);
+    clone.write("signed", &signed);
+    let id = succeeds(clone.git(&["hash-object", "-w", "-t", "commit", "signed"]));
+
+    succeeds(push(&clone, &[&format!("{}:boot", id.trim())]));
+    let other = server.git().clone_of("default");
+    assert_eq!(succeeds(other.git(&["cat-file", "commit", "HEAD"])), signed);
+}
+
+#[test]
 fn tags_can_be_cloned_updated_and_deleted() {
     let (server, clone) = server_and_clone();
     tag(&clone, "v1", "boot");
