@@ -22,14 +22,14 @@
 //! | | `worktree` | a node's working copy: scan, merge, swap, recover |
 //! | decisions | `api` (pure) | request, response, report and event types, and error codes |
 //! | | `settings` (pure) | `global/ecconfigd.conf` as one type |
-//! | | `policy` (pure) | who may do what: roles, writers, approvals, signatures |
+//! | | `policy` (pure) | who may do what: roles, writers, approvals |
 //! | | `fleet` (pure) | the state of a node, and the waves of a rollout |
 //! | | `state` (pure) | the replicated state, and how each command changes it |
 //! | | `evaluate` | builds each node's configuration as the mail server does; the option table |
 //! | | `validation` | checks of the mail server's configuration |
 //! | | `notify` | delivers an event by webhook or mail |
 //! | foundations | `momentum` | the vendor's syntax and files |
-//! | | `git` | wire protocol, pack format, signatures, libgit2 settings |
+//! | | `git` | wire protocol, pack format, libgit2 settings |
 //! | | `http` | connections, admission control, quotas, long-poll parking, draining; independent of routes |
 //! | | `tls` | certificates, their renewal, and pinned keys |
 //! | | `secrets` | encrypts and decrypts files in the age format |

@@ -54,7 +54,7 @@ pub use mail_server::shell::{CommandFailure, ShellCommand};
 pub use node::environment::NodeEnvironment;
 pub use node::identity::NodeIdentity;
 pub use node::profile::{custom_profile, ignored_variables, own_profile};
-pub use node::settings::{checked_out_settings, settings_at};
+pub use node::settings::settings_at;
 pub use preview::preview_pull;
 pub use pull::pull;
 pub use redaction::load_redactor;

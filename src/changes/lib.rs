@@ -35,8 +35,8 @@ pub use checks::{
 pub use prepare::{ImportedHistory, NewFiles, PreparedChange, SavedFile, is_from_templates};
 pub use push_rules::{
     MAX_TREE_SIZE_CACHE_BYTES, OtherAuthorRevisions, PushPart, PushValidation, Pusher, Verdict,
-    authorize_creation, entry_rejection_reason, is_ordinary_ref, is_signed_payload_stored,
-    measure_running, targets_live_config, validate_push,
+    authorize_creation, entry_rejection_reason, is_ordinary_ref, measure_running,
+    targets_live_config, validate_push,
 };
 pub use settings::{
     active_settings, has_later_freeze, is_settings_only, may_change_rules, settings_on_disk,

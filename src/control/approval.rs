@@ -174,10 +174,9 @@ pub fn details(
     let review = review(app, subcluster, name)?;
     let facts = &review.facts;
     let reviewed = Reviewed::Digest(&facts.digest);
-    let rejection =
-        with_people(&app.log.state(), &active_settings(&app.store)?.settings, |people| {
-            facts.authorize_approval(&caller.account().name, facts.commits[0], reviewed, people)
-        });
+    let rejection = with_people(&app.log.state(), |people| {
+        facts.authorize_approval(&caller.account().name, facts.commits[0], reviewed, people)
+    });
     let is_visible = |subcluster: &str| caller.may(app, Action::ReadFiles(subcluster));
     let diff = secrets::compared_patch(app, caller, &review, true)?;
     Ok(ProposalDetails {
@@ -216,9 +215,9 @@ fn status_with_patch(
         });
     }
     let settings = &active_settings(&app.store)?.settings;
-    if required_by_rules(settings, review) > 0 && extra_approvals(&state, settings, review) > 0 {
-        let message = "this change needs one more approval, because a program submitted it, and its signatures do \
-                       not rule out that an approver is behind it";
+    if required_by_rules(settings, review) > 0 && extra_approvals(&state, review) > 0 {
+        let message = "this change needs one more approval, because a program submitted it, and an approver may \
+                       have run that program";
         warnings.push(PatchWarning {
             code: PatchNoteCode::UnknownAuthor.name().into(),
             path: None,
@@ -350,7 +349,7 @@ fn try_approve(
     let has_conditions = is_scheduled || review.record.change.options != Default::default();
     let by_commit = Reviewed::Commit { may_differ: review.base_moved || has_conditions };
     let reviewed = digest.as_ref().map_or(by_commit, Reviewed::Digest);
-    with_people(&state, &active_settings(&app.store)?.settings, |people| {
+    with_people(&state, |people| {
         review.facts.authorize_approval(account, request.commit, reviewed, people)
     })?;
 
@@ -479,9 +478,7 @@ pub(crate) fn commit(
     status: &mut ProposalStatus,
 ) -> Result<Vec<BootMove>, Error> {
     let Administrator { app, caller, .. } = administrator;
-    let settings = &active_settings(&app.store)?.settings;
-    let requires_signatures = settings.cluster.requires_signatures;
-    let extra_approvals = extra_approvals(&app.log.state(), settings, review);
+    let extra_approvals = extra_approvals(&app.log.state(), review);
     let record = &review.record;
 
     let mut approved = Vec::new();
@@ -490,7 +487,7 @@ pub(crate) fn commit(
         let approved_by = status.approved_by.clone();
         approved.push(ChangeProposal { approved_by, extra_approvals, ..half.proposal.clone() });
         let committer = caller.author();
-        merges.push(prepare::merge(record, half, requires_signatures, &committer, &app.spool_dir)?);
+        merges.push(prepare::merge(record, half, &committer, &app.spool_dir)?);
     }
 
     let mut parts = Vec::new();
@@ -568,15 +565,13 @@ fn describe(verb: &str, record: &WaitingChange, digest: Option<&PatchDigest>) ->
     record.change.parts.iter().map(event).collect()
 }
 
-fn with_people<T>(state: &State, settings: &Settings, decide: impl FnOnce(People<'_>) -> T) -> T {
-    decide(People { settings, account: &|name| state.accounts.get(name).cloned() })
+fn with_people<T>(state: &State, decide: impl FnOnce(People<'_>) -> T) -> T {
+    decide(People { account: &|name| state.accounts.get(name).cloned() })
 }
 
-fn extra_approvals(state: &State, settings: &Settings, review: &Review) -> usize {
+fn extra_approvals(state: &State, review: &Review) -> usize {
     let token = state.api_token_of(&review.record.change.credential);
-    with_people(state, settings, |people| {
-        review.facts.extra_approvals(token.map(limits_of), people)
-    })
+    approval::extra_approvals(token.map(limits_of))
 }
 
 /// The number of approvals that the strictest rule for any of the changed files requires.
@@ -602,14 +597,14 @@ pub(crate) fn status_of(
     let at = record.conditions.at;
     let required = approval::required_for_proposal(
         required_by_rules(settings, review),
-        extra_approvals(state, settings, review),
+        extra_approvals(state, review),
         at.is_some(),
     );
     let options = option_list(&record.change.options);
     let cancelled = record
         .cancellation()
         .map(|end| ScheduleCancellation { time: end.time, reason: end.reason.clone() });
-    let tally = with_people(state, settings, |people| facts.tally(people));
+    let tally = with_people(state, |people| facts.tally(people));
     let lapsed = tally.lapsed.into_iter();
     let lapsed =
         lapsed.map(|(account, reason)| LapsedApproval { account, reason: reason.to_string() });

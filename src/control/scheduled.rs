@@ -163,8 +163,7 @@ fn process(app: &Arc<App>, due: &WaitingChange) -> Result<(), Error> {
     let author = authorized_author(app, &state, record)?;
     let review = Review::of(&app.store, record)?;
     let mut status = approval::status_of(app, &state, &review)?;
-    let requires_signatures = active_settings(&app.store)?.settings.cluster.requires_signatures;
-    let outcome = review.merge_outcome(requires_signatures)?;
+    let outcome = review.merge_outcome()?;
     let is_pending = |earlier: &Predecessor| {
         let current = state.changes.named(&earlier.subcluster, &earlier.name);
         current.is_some_and(|current| current.version == earlier.version && current.is_open())

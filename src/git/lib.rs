@@ -1,11 +1,10 @@
-//! git's wire protocol, pack format, reference updates, commit signatures, diffs and merges, and libgit2's global options.
+//! git's wire protocol, pack format, reference updates, diffs and merges, and libgit2's global options.
 //!
 //! Invariant: this crate knows nothing about servers or working copies. Without the `libgit2` feature, it does no I/O
 //! and does not link libgit2, so that the pure crates can use [`protocol::Id`].
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
-pub mod commit_signature;
 pub mod diff;
 pub mod file_history;
 #[cfg(feature = "libgit2")]

@@ -306,9 +306,9 @@ fn authorize_account(
     }
 }
 
-/// Whether a change to the rules needs an approval or a signature, which it does as soon as any change does.
+/// Whether a change to the rules needs an approval, which it does as soon as any change does.
 pub(crate) fn needs_more_than_a_password(settings: &Settings) -> bool {
-    settings.cluster.requires_signatures || approval::required(settings, GLOBAL, SETTINGS_NAME) > 0
+    approval::required(settings, GLOBAL, SETTINGS_NAME) > 0
 }
 
 #[cfg(test)]
@@ -342,14 +342,10 @@ mod tests {
     }
 
     #[test]
-    fn password_does_not_admit_a_member_while_approvals_or_signatures_apply() {
+    fn password_does_not_admit_a_member_while_approvals_apply() {
         assert_eq!(decide("", POSTMASTER, ADMIT), Ok(()));
         assert_eq!(decide("approval { required = 0 }", POSTMASTER, ADMIT), Ok(()));
-        let key =
-            "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
-        let signatures =
-            format!("signatures = required\nsigner \"admin\" {{ keys = ( \"{key}\" ) }}");
-        for text in ["approval { }", "approval \"west\" { required = 1 }", &signatures] {
+        for text in ["approval { }", "approval \"west\" { required = 1 }"] {
             let rejection = decide(text, ADMIN, ADMIT).unwrap_err().to_string();
             assert!(rejection.contains("`ecconfigd members admit cm2 sha256//KEY`"), "{rejection}");
             assert_eq!(decide(text, ADMIN, Action::ChangeMembers), Ok(()));

@@ -12,8 +12,8 @@ use crate::access::{Action, Actor, authorize, needs_more_than_a_password};
 /// required number does not depend on how many administrators there are.
 ///
 /// # Errors
-/// If the actor may not manage accounts, or the account is the one that nodes share. While approvals or signatures are
-/// required, also if an administrator would come to know the password of a second one.
+/// If the actor may not manage accounts, or the account is the one that nodes share. While approvals are required,
+/// also if an administrator would come to know the password of a second one.
 pub fn authorize_account_change(
     actor: Actor<'_>,
     change: &AccountChange,

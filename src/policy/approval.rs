@@ -6,6 +6,7 @@ use ecconfigd_git::protocol::Id;
 pub use ecconfigd_git::refs::PROPOSALS;
 use ecconfigd_settings::{RulePattern, SETTINGS_FILE, Settings};
 
+use crate::tokens::TokenLimits;
 use crate::{ChangeSource, ConfigChange, PolicyRejection};
 
 /// These files define the rules and the cluster membership, so write access to one implies access to everything.
@@ -50,6 +51,13 @@ pub(crate) fn deciding_rule<'a>(
         rules(settings, subcluster).filter(|rule| rule.pattern.restricts(subcluster, path));
     // Of equally strict rules, this reports the first. `max_by_key` would report the last.
     matching.min_by_key(|rule| Reverse(rule.required))
+}
+
+/// How many approvals a protected file needs besides those of its rule. `token` is the one that has submitted the
+/// change, if any has. Any approver may have run a program, and would then approve their own change.
+pub fn extra_approvals(token: Option<TokenLimits<'_>>) -> usize {
+    let is_program = token.is_some_and(|token| !token.is_login);
+    if is_program { 1 } else { 0 }
 }
 
 /// The number of approvals that a proposal or a scheduled change requires, if its strictest rule requires `by_rules`.
@@ -113,13 +121,14 @@ pub struct ChangeProposal {
     pub proposed_by: Vec<String>,
     /// The accounts whose approvals [count](crate::proposal::ProposalFacts::tally).
     pub approved_by: Vec<String>,
-    /// How many approvals a protected file needs [besides](crate::proposal::ProposalFacts::extra_approvals) those of
-    /// its rule.
+    /// How many approvals a protected file needs [besides](extra_approvals) those of its rule.
     pub extra_approvals: usize,
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
 
     fn approvals(settings: &str, subcluster: &str, path: &str) -> usize {
@@ -166,5 +175,19 @@ mod tests {
         assert_eq!(files.map(|file| approvals(settings, "global", file)), [2, 2, 2, 0]);
         assert_eq!(approvals(settings, "east", "ecconfigd.conf"), 0);
         assert_eq!(approvals("", "global", "ecconfigd.conf"), 0);
+    }
+
+    #[test]
+    fn program_needs_one_more_approval() {
+        let program = TokenLimits {
+            account: "ci",
+            name: "deploy",
+            is_login: false,
+            permissions: &BTreeSet::new(),
+            creator: None,
+        };
+        assert_eq!(extra_approvals(Some(program)), 1);
+        assert_eq!(extra_approvals(Some(TokenLimits { is_login: true, ..program })), 0);
+        assert_eq!(extra_approvals(None), 0);
     }
 }

@@ -1,19 +1,18 @@
-//! Authorizes a change to the live configuration, or a proposal: first writers, then signatures, then approval.
+//! Authorizes a change to the live configuration, or a proposal: first writers, then approval.
 
-use ecconfigd_git::commit_signature::CommitSignature;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_settings::{ActiveSettings, SETTINGS_NAME, Settings};
 
 use crate::approval::{self, ChangeProposal};
-use crate::{PolicyRejection, signatures, writers};
+use crate::{PolicyRejection, writers};
 
 /// Where the commits of a change come from.
 #[derive(Clone, Copy, Debug)]
 pub enum ChangeSource<'a> {
     /// Pushed by the account.
     Push,
-    /// Created by the server on the account's behalf, and therefore unsigned.
+    /// Created by the server on the account's behalf.
     Server,
     /// Taken from an approved proposal.
     Approved(&'a ChangeProposal),
@@ -44,25 +43,6 @@ impl ConfigChange<'_> {
                 || is_restricted(&active.settings, self.subcluster, self.account))
     }
 
-    /// The commit that must be signed, together with its ancestors that are not live yet.
-    pub fn signed_commit(&self, settings: &Settings) -> Option<Id> {
-        if !settings.cluster.requires_signatures {
-            return None;
-        }
-        match self.source {
-            ChangeSource::Push | ChangeSource::Server => Some(self.commit),
-            ChangeSource::Approved(proposal) => Some(proposal.commit),
-        }
-    }
-
-    /// Whether [`Self::commit`] must be one that the servers do not have yet. A signature names no branch or
-    /// subcluster, so a password would otherwise be enough to deploy a signed draft, proposal or test.
-    pub fn needs_new_signature(&self, settings: &Settings) -> bool {
-        settings.cluster.requires_signatures
-            && matches!(self.source, ChangeSource::Push)
-            && !self.is_proposal
-    }
-
     /// Ensures that only authorized commits become revisions. `appended` is the number of commits on the first-parent
     /// path from the new tip to the current revision, or `None` if that path does not lead there.
     ///
@@ -77,8 +57,7 @@ impl ConfigChange<'_> {
         }
     }
 
-    /// Authorizes the change. `paths` are the [changed files](Self::authorizes_each_commit), and `signed` the commits
-    /// that [must be signed](Self::signed_commit).
+    /// Authorizes the change. `paths` are the [changed files](Self::authorizes_each_commit).
     ///
     /// # Errors
     /// The first rule that the change violates.
@@ -86,7 +65,6 @@ impl ConfigChange<'_> {
         &self,
         active: &ActiveSettings,
         paths: &[String],
-        signed: impl IntoIterator<Item = (Id, CommitSignature)>,
     ) -> Result<(), PolicyRejection> {
         let is_settings_path = |path: &String| path.split('/').next() == Some(SETTINGS_NAME);
         // Locked settings must not block the commit that repairs them.
@@ -108,12 +86,6 @@ impl ConfigChange<'_> {
             ChangeSource::Push | ChangeSource::Server => check_writer(self.account)?,
         }
 
-        if settings.cluster.requires_signatures && matches!(self.source, ChangeSource::Server) {
-            return Err(PolicyRejection::UnsignedCopy { subcluster: self.subcluster.to_owned() });
-        }
-        for (commit, signature) in signed {
-            signatures::check(settings, commit, &signature)?;
-        }
         approval::check(settings, self, paths)
     }
 }
@@ -125,17 +97,13 @@ pub fn have_same_rules(first: &ActiveSettings, second: &ActiveSettings) -> bool 
     first.is_locked() == second.is_locked()
         && left.cluster.allows_shared_password == right.cluster.allows_shared_password
         && left.cluster.keys_access_all_subclusters == right.cluster.keys_access_all_subclusters
-        && left.cluster.requires_signatures == right.cluster.requires_signatures
         && left.approval == right.approval
         && left.writers == right.writers
-        && left.signers == right.signers
 }
 
 /// Whether any rule could keep this account's password from changing a file in the subcluster.
 pub(crate) fn is_protected(active: &ActiveSettings, subcluster: &str, account: &str) -> bool {
-    active.is_locked()
-        || active.settings.cluster.requires_signatures
-        || is_restricted(&active.settings, subcluster, account)
+    active.is_locked() || is_restricted(&active.settings, subcluster, account)
 }
 
 pub(crate) fn check_unlocked(active: &ActiveSettings) -> Result<(), PolicyRejection> {
@@ -177,7 +145,7 @@ mod tests {
             commit: Id::ZERO,
         };
         let paths: Vec<String> = paths.iter().map(|path| path.to_string()).collect();
-        change.authorize(&active(text), &paths, [])
+        change.authorize(&active(text), &paths)
     }
 
     #[test]

@@ -52,7 +52,6 @@ pub fn explain(
         writers,
         approvals: approval::required(settings, subcluster, path),
         approval,
-        requires_signature: settings.cluster.requires_signatures,
         settings_problem: active.problem.as_ref().map(ToString::to_string),
     }
 }
@@ -75,7 +74,7 @@ fn authorize_push(
         is_proposal: false,
         commit: Id::ZERO,
     };
-    change.authorize(active, &[path.to_owned()], [])
+    change.authorize(active, &[path.to_owned()])
 }
 
 #[cfg(test)]

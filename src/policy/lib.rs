@@ -6,14 +6,13 @@
 //! | [`proposal`] | who may approve, and which approvals still count |
 //! | [`schedule`] | whether a scheduled change is deployed or cancelled |
 //! | [`writers`] | who may change which files |
-//! | [`signatures`] | which commit signatures are trusted |
 //! | [`access`] | whether an account, a node or an anonymous client may make a request |
 //! | `actor` | what an account or a token that is limited to subclusters may do |
 //! | [`tokens`] | what an API token may not do, although its account may |
 //! | [`roles`] | which branches and directories a push may update, and whether the shared password is valid |
 //! | [`running`] | how much nodes may store on the `running` branch |
 //! | `accounts` | which changes to accounts need root on a server |
-//! | `change` | applies approval, writers and signatures to a change to the live configuration |
+//! | `change` | applies approval and writers to a change to the live configuration |
 //! | `explain` | shows which rules decide about one file |
 //! | `lifecycle` | applies them to creating, deleting and importing a subcluster |
 //!
@@ -36,7 +35,6 @@ mod rejection;
 pub mod roles;
 pub mod running;
 pub mod schedule;
-pub mod signatures;
 pub mod tokens;
 pub mod writers;
 

@@ -77,13 +77,12 @@ pub fn authorize_deletion(
 /// no account.
 ///
 /// # Errors
-/// If the subcluster requires approvals or signatures, which imported revisions do not have.
+/// If the subcluster requires approvals, which imported revisions do not have.
 pub fn authorize_import(active: &ActiveSettings, subcluster: &str) -> Result<(), PolicyRejection> {
     if subcluster != GLOBAL {
         check_unlocked(active)?;
     }
-    let settings = &active.settings;
-    if settings.cluster.requires_signatures || approval::protects(settings, subcluster) {
+    if approval::protects(&active.settings, subcluster) {
         Err(protected(active, "import into", subcluster))
     } else {
         Ok(())
@@ -104,10 +103,7 @@ fn check_unprotected(
 }
 
 fn protected(active: &ActiveSettings, action: &'static str, subcluster: &str) -> PolicyRejection {
-    let settings = &active.settings;
-    let remedy = if settings.cluster.requires_signatures {
-        "first remove `signatures = required` with a signed commit".to_owned()
-    } else if !approval::protects(settings, subcluster) {
+    let remedy = if !approval::protects(&active.settings, subcluster) {
         "ask an administrator who may change all of its files".to_owned()
     } else if subcluster == GLOBAL {
         "first remove the `approval` stanzas".to_owned()

@@ -8,14 +8,11 @@
 use std::fmt;
 
 use ecconfigd_accounts::StoredAccount;
-use ecconfigd_git::commit_signature::CommitSignature;
 pub use ecconfigd_git::diff::PatchEntry;
 use ecconfigd_git::protocol::Id;
-use ecconfigd_settings::Settings;
 use sha2::{Digest, Sha256};
 
-use crate::tokens::TokenLimits;
-use crate::{PolicyRejection, signatures};
+use crate::PolicyRejection;
 
 /// Identifies what a proposal would change, whichever commits and base that results from. Displayed in hexadecimal.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -117,8 +114,6 @@ impl ApprovalRecord {
 /// Who is behind the names in a proposal.
 #[derive(Clone, Copy)]
 pub struct People<'a> {
-    /// The settings, which list the signers.
-    pub settings: &'a Settings,
     /// Looks up an account by its name.
     pub account: &'a dyn Fn(&str) -> Option<StoredAccount>,
 }
@@ -137,13 +132,6 @@ impl People<'_> {
         let is_common =
             |holder: &String| of_second.iter().any(|other| other.eq_ignore_ascii_case(holder));
         self.holders(first).into_iter().find(is_common)
-    }
-
-    fn signer(&self, signature: &CommitSignature) -> Option<&str> {
-        match signature {
-            CommitSignature::By(key) => signatures::signer(self.settings, key),
-            CommitSignature::Missing | CommitSignature::Invalid => None,
-        }
     }
 }
 
@@ -199,11 +187,6 @@ pub struct ProposalFacts {
     pub proposed_by: Vec<String>,
     /// The authors of its commits, and the accounts that pushed any of them in another proposal.
     pub authors: Vec<String>,
-    /// The signature of each commit that is not live yet.
-    pub signatures: Vec<CommitSignature>,
-    /// Whether the servers are known not to have had its tips before. A signature names no branch or subcluster, so
-    /// that of an older commit does not show that its signer has asked for this change.
-    pub is_first_seen: bool,
     /// All stored approvals.
     pub approvals: Vec<ApprovalRecord>,
 }
@@ -232,7 +215,7 @@ impl ProposalFacts {
             Err(PolicyRejection::UnreviewedHalf { proposal })
         } else if self.proposed_by.is_empty() {
             Err(PolicyRejection::UnknownProposer { proposal })
-        } else if self.is_author(account, people) {
+        } else if self.is_author(account) {
             Err(PolicyRejection::OwnProposal { proposal, account: account.to_owned() })
         } else if self.files == 0 {
             Err(PolicyRejection::EmptyProposal { proposal })
@@ -250,7 +233,7 @@ impl ProposalFacts {
                 continue;
             }
             let lapse = match record.lapse(&self.digest, (people.account)(account)) {
-                None if self.is_author(account, people) => Some(LapseReason::Author),
+                None if self.is_author(account) => Some(LapseReason::Author),
                 None if self.check_distinct(account, &tally.approved_by, people).is_err() => {
                     Some(LapseReason::SamePerson)
                 }
@@ -266,37 +249,13 @@ impl ProposalFacts {
         tally
     }
 
-    /// How many approvals a protected file needs besides those of its rule. `token` is the one that has submitted the
-    /// change, if any has. Any approver may have run a program, unless signatures show who wrote its change.
-    pub fn extra_approvals(&self, token: Option<TokenLimits<'_>>, people: People<'_>) -> usize {
-        let Some(program) = token.filter(|token| !token.is_login) else { return 0 };
-
-        // A signer without an account could be any approver, and whoever can run a program can also use its key.
-        let is_person = |signer: &str| {
-            signer != program.account
-                && (people.account)(signer).is_some_and(|account| account.password.is_some())
-        };
-        let has_known_author = |signature| people.signer(signature).is_some_and(is_person);
-
-        // Creating a token must not be a way to propose without becoming an author.
-        let is_approved_by_creator = program.creator.is_some_and(|creator| {
-            self.tally(people)
-                .approved_by
-                .iter()
-                .any(|approver| people.common_holder(approver, creator).is_some())
-        });
-        let is_vouched_for = self.is_first_seen && self.signatures.iter().all(has_known_author);
-        if is_vouched_for && !is_approved_by_creator { 0 } else { 1 }
+    /// The names of those who have pushed or written a commit.
+    fn contributors(&self) -> impl Iterator<Item = &String> {
+        self.proposed_by.iter().chain(&self.authors)
     }
 
-    /// The names of those who have pushed, written or signed a commit.
-    fn contributors<'a>(&'a self, people: &'a People<'_>) -> impl Iterator<Item = &'a str> {
-        let signers = self.signatures.iter().filter_map(|signature| people.signer(signature));
-        self.proposed_by.iter().chain(&self.authors).map(String::as_str).chain(signers)
-    }
-
-    fn is_author(&self, account: &str, people: People<'_>) -> bool {
-        self.contributors(&people).any(|author| author.eq_ignore_ascii_case(account))
+    fn is_author(&self, account: &str) -> bool {
+        self.contributors().any(|author| author.eq_ignore_ascii_case(account))
     }
 
     /// Checks that whoever holds the account cannot also be a contributor, or one of the other `approvers`.
@@ -306,7 +265,7 @@ impl ProposalFacts {
         approvers: &[String],
         people: People<'_>,
     ) -> Result<(), PolicyRejection> {
-        let others = self.contributors(&people).chain(approvers.iter().map(String::as_str));
+        let others = self.contributors().chain(approvers).map(String::as_str);
         for other in others.filter(|other| *other != account) {
             if let Some(holder) = people.common_holder(account, other) {
                 // The account whose password the holder has set, and which needs a new one.
@@ -326,21 +285,14 @@ impl ProposalFacts {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-    use std::sync::LazyLock;
-
     use ecconfigd_accounts::{AccountId, Password, Rights};
-    use ecconfigd_api::TokenPermission;
-    use ecconfigd_git::commit_signature::public_key;
 
     use super::*;
-
-    const SIGNERS: [&str; 3] = ["netops", "ci", "contractor"];
 
     /// `postmaster` has set the password of `deputy`, and `admin` that of `assistant`. `ci` has none.
     fn account(name: &str) -> Option<StoredAccount> {
         let setter = match name {
-            "gone" | "contractor" => return None,
+            "gone" => return None,
             "deputy" => Some("postmaster".to_owned()),
             "assistant" => Some("admin".to_owned()),
             _ => None,
@@ -353,33 +305,8 @@ mod tests {
         Some(StoredAccount { id: AccountId(1), rights: Rights::ALL, password, demotions: 0 })
     }
 
-    fn key_of(signer: &str) -> String {
-        let index = SIGNERS.iter().position(|name| *name == signer).unwrap_or(SIGNERS.len());
-        format!("ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI{}{index}", "A".repeat(42))
-    }
-
-    fn signed_by(signer: &str) -> CommitSignature {
-        CommitSignature::By(public_key(&key_of(signer)).unwrap())
-    }
-
     fn people() -> People<'static> {
-        static SETTINGS: LazyLock<Settings> = LazyLock::new(|| {
-            let stanza =
-                |name| format!("signer \"{name}\" {{ keys = ( \"{}\" ) }}\n", key_of(name));
-            Settings::parse(SIGNERS.map(stanza).concat().as_bytes()).unwrap()
-        });
-        People { settings: &SETTINGS, account: &account }
-    }
-
-    fn program(account: &str) -> TokenLimits<'_> {
-        static PERMISSIONS: BTreeSet<TokenPermission> = BTreeSet::new();
-        TokenLimits {
-            account,
-            name: "deploy",
-            is_login: false,
-            permissions: &PERMISSIONS,
-            creator: None,
-        }
+        People { account: &account }
     }
 
     fn approval_by(name: &str) -> ApprovalRecord {
@@ -407,8 +334,6 @@ mod tests {
             files: 1,
             proposed_by: vec!["postmaster".into()],
             authors: vec!["Editor".into()],
-            signatures: vec![CommitSignature::Missing],
-            is_first_seen: true,
             approvals,
         }
     }
@@ -479,49 +404,6 @@ mod tests {
             let message = result.unwrap_err().to_string();
             assert!(message.contains(&format!("`ecconfigd passwd {affected}`")), "{message}");
         }
-    }
-
-    #[test]
-    fn program_needs_one_more_approval_unless_people_have_signed_every_commit() {
-        let extra = |account: Option<&'static str>, signatures: &[CommitSignature]| {
-            let facts = ProposalFacts { signatures: signatures.to_vec(), ..facts(Vec::new()) };
-            facts.extra_approvals(account.map(program), people())
-        };
-        assert_eq!(extra(None, &[CommitSignature::Missing]), 0);
-        assert_eq!(extra(Some("ci"), &[signed_by("netops"), signed_by("netops")]), 0);
-        for other in [
-            CommitSignature::Missing,
-            CommitSignature::Invalid,
-            signed_by("stranger"),
-            signed_by("contractor"),
-            signed_by("ci"),
-        ] {
-            assert_eq!(extra(Some("postmaster"), &[signed_by("netops"), other]), 1);
-        }
-        assert_eq!(extra(Some("netops"), &[signed_by("netops")]), 1);
-    }
-
-    #[test]
-    fn signature_saves_no_approval_if_it_is_replayed_or_the_creator_of_the_token_approves() {
-        let signed = ProposalFacts {
-            signatures: vec![signed_by("netops")],
-            ..facts(vec![approval_by("admin")])
-        };
-        let created_by = |creator| Some(TokenLimits { creator: Some(creator), ..program("ci") });
-        assert_eq!(signed.extra_approvals(created_by("editor"), people()), 0);
-        assert_eq!(signed.extra_approvals(created_by("admin"), people()), 1);
-        assert_eq!(signed.extra_approvals(created_by("assistant"), people()), 1);
-        let replayed = ProposalFacts { is_first_seen: false, ..signed };
-        assert_eq!(replayed.extra_approvals(created_by("editor"), people()), 1);
-    }
-
-    #[test]
-    fn signer_is_an_author() {
-        let facts = ProposalFacts {
-            signatures: vec![signed_by("netops")],
-            ..facts(vec![approval_by("netops")])
-        };
-        assert_eq!(facts.tally(people()).lapsed, [("netops".to_owned(), LapseReason::Author)]);
     }
 
     #[test]

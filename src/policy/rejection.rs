@@ -26,19 +26,6 @@ pub enum PolicyRejection {
         pattern: String,
         writers: Vec<String>,
     },
-    Unsigned {
-        commit: Id,
-    },
-    BadSignature {
-        commit: Id,
-    },
-    UnknownSigner {
-        commit: Id,
-        fingerprint: String,
-    },
-    ReusedSignature {
-        commit: Id,
-    },
     SettingsLocked(SettingsProblem),
     ProtectedSubcluster {
         action: &'static str,
@@ -49,9 +36,6 @@ pub enum PolicyRejection {
         original: String,
         subcluster: String,
         path: String,
-    },
-    UnsignedCopy {
-        subcluster: String,
     },
     Renumbers,
     SeveralRevisions {
@@ -187,27 +171,10 @@ impl ToMessage for PolicyRejection {
                 pattern.escape_debug(),
                 writers.join(", ").escape_debug()
             )),
-            Self::Unsigned { commit } => {
-                Message::new(format!("commit {commit:.7} must be signed with an SSH key"))
-                    .hint("with eccfg, pass --signing-key FILE")
-                    .hint("with git, set gpg.format to ssh and run `git commit -S`")
-            }
-            Self::BadSignature { commit } => {
-                Message::new(format!("commit {commit:.7} has an invalid signature"))
-            }
-            Self::UnknownSigner { commit, fingerprint } => Message::new(format!(
-                "commit {commit:.7} is signed with key {fingerprint}, which is not listed in \
-                 {SETTINGS_FILE}"
-            )),
-            Self::ReusedSignature { commit } => Message::new(format!(
-                "commit {commit:.7} was already pushed to another branch or subcluster"
-            ))
-            .note("its signature does not show that it was meant to go live here")
-            .hint("to sign it again, run `git commit --amend --no-edit --allow-empty -S`"),
             Self::SettingsLocked(problem) => Message::new(problem.to_string()),
             Self::ProtectedSubcluster { action, subcluster, remedy } => Message::new(format!(
-                "cannot {action} subcluster {subcluster}: it is protected by approval, writers or \
-                 signatures in {SETTINGS_FILE}"
+                "cannot {action} subcluster {subcluster}: it is protected by approval or writers in \
+                 {SETTINGS_FILE}"
             ))
             .hint(remedy),
             Self::UnapprovedCopy { original, subcluster, path } => Message::new(format!(
@@ -218,13 +185,6 @@ impl ToMessage for PolicyRejection {
             .hint(format!(
                 "to start from the templates, run `eccfg subcluster create {subcluster}`, then \
                  propose the files"
-            )),
-            Self::UnsignedCopy { subcluster } => Message::new(format!(
-                "changes to {subcluster} must be signed, and the server cannot sign a copy"
-            ))
-            .hint(format!(
-                "copy the files into a working copy of {subcluster}, and commit them with \
-                 --signing-key FILE"
             )),
             Self::Renumbers => Message::new("this push would renumber existing revisions")
                 .note("the latest revision must be the first parent of a merge")
@@ -345,14 +305,13 @@ impl ToMessage for PolicyRejection {
                     .hint("to use another account, pass --username")
             }
             Self::NotAdmitted { name, key } => Message::new(format!(
-                "root on a member must admit server {name} first, because approvals or signatures \
-                 are required"
+                "root on a member must admit server {name} first, because approvals are required"
             ))
             .hint(format!(
                 "as root on a member, run `ecconfigd members admit {name} {key}`, then join again"
             )),
             Self::NeedsRoot { action, command } => Message::new(format!(
-                "only root on a server may {action}, because approvals or signatures are required"
+                "only root on a server may {action}, because approvals are required"
             ))
             .hint(format!("as root on a server, run `{command}`")),
             Self::ServiceAccount { command } => Message::new(format!(
@@ -393,15 +352,9 @@ impl From<PolicyRejection> for Problem {
         use PolicyRejection::*;
         let code = match rejection {
             NeedsApproval { .. } => ErrorCode::ApprovalRequired,
-            NotAWriter { .. }
-            | Unsigned { .. }
-            | BadSignature { .. }
-            | UnknownSigner { .. }
-            | ReusedSignature { .. }
-            | UnsignedCopy { .. }
-            | Renumbers
-            | SeveralRevisions { .. }
-            | SettingsLocked(_) => ErrorCode::Rejected,
+            NotAWriter { .. } | Renumbers | SeveralRevisions { .. } | SettingsLocked(_) => {
+                ErrorCode::Rejected
+            }
             ProtectedSubcluster { .. }
             | UnapprovedCopy { .. }
             | ProposalMoved { .. }

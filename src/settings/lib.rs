@@ -34,8 +34,8 @@ pub use stanzas::{
     ApprovalSettings, ClusterSettings, EventChannel, EventKind, EventReceiver, GateMode,
     InconclusivePolicy, MAX_BAKE, MAX_PROBE_ENDPOINTS, MAX_PROBE_RECIPIENTS, Mail, MetricsSettings,
     NodeGroup, NodeSettings, PerSubcluster, ProbeSettings, RolloutSettings, Settings,
-    SignerSettings, ValidationAction, ValidationSettings, Webhook, WriterSettings, is_helo_name,
-    is_probe_address, probe_endpoint, wave_percent,
+    ValidationAction, ValidationSettings, Webhook, WriterSettings, is_helo_name, is_probe_address,
+    probe_endpoint, wave_percent,
 };
 pub use window::MaintenanceWindow;
 

@@ -13,7 +13,7 @@ use crate::rule_warnings::RuleSource;
 use crate::stanzas::{MAX_PROBE_ENDPOINTS, MAX_PROBE_RECIPIENTS, STANZAS};
 use crate::{
     ApprovalSettings, ClusterSettings, EventChannel, EventReceiver, NodeGroup, NodeSettings,
-    PerSubcluster, Settings, SignerSettings, WriterSettings, wave_percent,
+    PerSubcluster, Settings, WriterSettings, wave_percent,
 };
 
 /// Maximum size of the file, in bytes.
@@ -105,7 +105,6 @@ impl Reader<'_> {
             groups: self.named::<NodeGroup>(),
             approval: self.approval(),
             writers: self.named::<WriterSettings>(),
-            signers: self.named::<SignerSettings>(),
             receivers: self.receivers(),
             metrics: self.per_subcluster(Default::default()).all,
             subclusters: BTreeSet::new(),
@@ -113,11 +112,9 @@ impl Reader<'_> {
             overrides: self.overrides(),
             rule_sources: self.rule_sources(content),
         };
-        self.require_name_and_list("writers", "PATTERN", "accounts", "ACCOUNT");
-        self.require_name_and_list("signer", "NAME", "keys", "ssh-ed25519 AAAA...");
+        self.require_writers();
         self.require_groups(&settings);
         self.check_windows(&settings);
-        self.require_signer();
         self.limit_probes();
         settings
     }
@@ -288,16 +285,13 @@ impl Reader<'_> {
     }
 
     /// Rejects a stanza without a name, which would have no effect, or with an empty list, which locks everyone out.
-    fn require_name_and_list(&mut self, keyword: &str, name: &str, option: &str, item: &str) {
-        let stanzas = self.file.stanzas(keyword);
-        for stanza in
-            stanzas.filter(|stanza| stanza.argument.is_none() || items(stanza, option).is_empty())
+    fn require_writers(&mut self) {
+        let stanzas = self.file.stanzas("writers");
+        for stanza in stanzas
+            .filter(|stanza| stanza.argument.is_none() || items(stanza, "accounts").is_empty())
         {
-            let message = format!(
-                "stanza {keyword} requires a {} and a list of {option}",
-                name.to_lowercase()
-            );
-            let help = format!("use `{keyword} {name:?} {{ {option} = ( {item:?} ) }}`");
+            let message = "stanza writers requires a pattern and a list of accounts";
+            let help = r#"use `writers "PATTERN" { accounts = ( "ACCOUNT" ) }`"#;
             self.errors.push(invalid(stanza.name.span, message).with_help(help));
         }
     }
@@ -364,19 +358,6 @@ impl Reader<'_> {
                     self.errors.push(invalid(excess.span(), message));
                 }
             }
-        }
-    }
-
-    fn require_signer(&mut self) {
-        let required =
-            self.file.options("signatures").find(|option| text(&option.value) == Some("required"));
-        if let Some(option) = required
-            && self.file.stanzas("signer").next().is_none()
-        {
-            let message = "signatures are required but no signer is defined, so every commit \
-                           would be rejected";
-            let help = "add `signer \"NAME\" { keys = ( \"ssh-ed25519 AAAA...\" ) }`";
-            self.errors.push(invalid(option.name.span, message).with_help(help));
         }
     }
 }
@@ -559,8 +540,6 @@ mod tests {
     fn rules_that_have_no_effect_or_lock_users_out_are_rejected() {
         for (text, expected) in [
             ("shared_node_password = no", "must be one of on, off"),
-            ("signatures = required", "no signer is defined"),
-            ("signer \"a\" { keys = ( \"ssh-ed25519 x\" ) }", "SSH public keys"),
             ("writers \"*\" { }", "requires a pattern and a list of accounts"),
             ("writers { accounts = ( admin ) }", "requires a pattern and a list of accounts"),
             ("writers \"*\" { subcluster = \"w*\" accounts = ( a ) }", "must be a subcluster name"),

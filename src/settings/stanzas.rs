@@ -6,12 +6,10 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use ecconfigd_base::glob;
-use ecconfigd_git::commit_signature::public_key;
 use ecconfigd_momentum::Address;
 use ecconfigd_momentum::config::{Code, Diagnostic, OptionAssignment, Span};
 use ipnet::IpNet;
 use lettre::message::Mailbox;
-use ssh_key::public::KeyData;
 use strum::{EnumString, IntoStaticStr, VariantArray};
 
 use crate::declaration::{
@@ -46,7 +44,6 @@ pub struct Settings {
     pub groups: Vec<(String, NodeGroup)>,
     pub approval: PerSubcluster<ApprovalSettings>,
     pub writers: Vec<(String, WriterSettings)>,
-    pub signers: Vec<(String, SignerSettings)>,
     pub receivers: Vec<EventReceiver>,
     pub metrics: MetricsSettings,
     /// The names of the existing and the recently deleted subclusters, which tell whether a pattern begins with a
@@ -68,7 +65,6 @@ pub(crate) const STANZAS: &[StanzaDeclaration] = &[
     NodeGroup::DECLARATION,
     ApprovalSettings::DECLARATION,
     WriterSettings::DECLARATION,
-    SignerSettings::DECLARATION,
     Webhook::DECLARATION,
     Mail::DECLARATION,
     MetricsSettings::DECLARATION,
@@ -157,11 +153,6 @@ stanza! {
         /// `own`, run `eccfg register` again after moving a node to another subcluster.
         "node_access" => keys_access_all_subclusters: bool = OneOf {
             choices: &[("own", false), ("all", true)],
-            default: false,
-        },
-        /// Whether each commit must be [signed](approvals.md#signatures) with the key of a `signer`.
-        "signatures" => requires_signatures: bool = OneOf {
-            choices: &[("required", true), ("optional", false)],
             default: false,
         },
         /// The default for `drift` in the `nodes` stanza.
@@ -466,18 +457,6 @@ stanza! {
                 (is_name || name == EVERY_SUBCLUSTER).then(|| name.to_owned())
             },
             expected: "a subcluster name, or \"*\" for all of them, including global",
-        },
-    }
-}
-
-stanza! {
-    /// `signer "NAME" { ... }` lists the keys of an administrator who [signs commits](approvals.md#signatures).
-    "signer" => SignerSettings {
-        /// The contents of the signer's `.pub` files. Required.
-        "keys" => keys: Arc<[KeyData]> = ListOf {
-            parse: public_key,
-            expected: "SSH public keys (Ed25519, ECDSA P-256 or P-384, or RSA with 2048 to 4096 bits)",
-            default: &[],
         },
     }
 }

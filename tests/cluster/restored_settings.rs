@@ -3,17 +3,11 @@
 use crate::fixture::{fails, succeeds};
 use crate::machines::Machines;
 
-const FOREIGN_SIGNER: &str = r#"signatures = required
-signer "intruder" {
-  keys = ( "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIOMqqnkVzrm0SdG6UOoqKLsabgH5C9okWi0dh2l9GKJl" )
-}
-"#;
-
 #[test]
 fn root_lifts_rules_that_lock_everybody_out() {
     let machines = Machines::cluster(2);
     let members = machines.read(0, "global/boot/msgc_server.conf");
-    succeeds(machines.push(0, "global", "ecconfigd.conf", FOREIGN_SIGNER));
+    succeeds(machines.push(0, "global", "ecconfigd.conf", "approval { required = 3 }\n"));
     fails(machines.push(0, "global", "ecconfigd.conf", "\n"));
 
     machines.curl(0, "/subclusters/global/override").json("PUT", r#"{"node":"m0"}"#).json();

@@ -52,7 +52,6 @@ mod scheduled;
 mod scripting;
 mod secret_commands;
 mod secret_tls_keys;
-mod signatures;
 mod single_directory;
 mod single_file;
 mod small_packs;

@@ -4,9 +4,8 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use crate::fixture::{Clone, Server, fails, run_with_input, scratch_dir, succeeds};
+use crate::fixture::{Clone, Server, fails, run_with_input, succeeds};
 use crate::machine::{ECCFG, Machine};
-use crate::signatures::key;
 
 const CONTRACTOR: &str = "-u contractor -p secret";
 
@@ -92,52 +91,24 @@ fn removing_an_account_shows_and_ends_all_that_it_has_created() {
 #[test]
 fn one_person_cannot_approve_through_a_program_or_a_second_account() {
     let server = Server::start();
-    let directory = scratch_dir();
-    let (private_key, public_key) = key(directory.path(), "contractor", "ed25519");
     succeeds(as_root(&server, "account add --role administrator --force contractor"));
     succeeds(as_root(&server, "account add --role administrator --no-password ci"));
     let token = succeeds(as_root(&server, "token create deploy --account ci"));
     let deputy = json!({ "name": "deputy", "role": "administrator", "password": "plum-Kettle-7-orbit-Wren" });
     server.curl("/accounts").json("POST", deputy).json();
-    let rules = format!(
-        "approval \"default\" {{ required = 1 }}\nsigner \"contractor\" {{ keys = ( \"{public_key}\" ) }}\n"
-    );
+    let rules = "approval \"default\" { required = 1 }\n";
     server.git().clone_of("global").push_file("ecconfigd.conf", rules);
     let node = Machine::of(&server);
     let revision = server.revision("default");
 
     let program = clone_with(&server, "ci", token.trim());
-    propose(&program, "unsigned");
-    assert!(node.warns("approve unsigned").contains("needs one more approval"));
-    let denial = node.fails(1, "-u deputy -p plum-Kettle-7-orbit-Wren approve unsigned");
+    propose(&program, "relay");
+    assert!(node.warns("approve relay").contains("needs one more approval"));
+    let denial = node.fails(1, "-u deputy -p plum-Kettle-7-orbit-Wren approve relay");
     assert!(denial.contains("deputy and admin count as one person"), "{denial}");
     assert_eq!(server.revision("default"), revision);
-    node.warns(&format!("{CONTRACTOR} approve unsigned"));
+    node.warns(&format!("{CONTRACTOR} approve relay"));
     assert_eq!(server.revision("default"), revision + 1);
-
-    for (name, value) in
-        [("gpg.format", "ssh"), ("user.signingKey", &private_key), ("commit.gpgSign", "true")]
-    {
-        succeeds(program.git(&["config", name, value]));
-    }
-    propose(&program, "signed");
-    assert!(
-        node.fails(1, &format!("{CONTRACTOR} approve signed")).contains("contractor is an author")
-    );
-    node.ok("approve signed");
-    assert_eq!(server.revision("default"), revision + 2);
-
-    // The signer has meant this commit for a subcluster, which the approver then deletes.
-    succeeds(program.git(&["fetch"]));
-    succeeds(program.git(&["reset", "--hard", "origin/boot"]));
-    program.write("draft", "x\n");
-    program.commit("Try something");
-    server.curl("/subclusters/test").method("PUT").json();
-    succeeds(program.git(&["push", &server.git().url("test"), "HEAD:refs/heads/draft"]));
-    server.curl("/subclusters/test").method("DELETE").json();
-    succeeds(program.git(&["push", "origin", "HEAD:refs/heads/proposals/replayed"]));
-    node.warns("approve replayed");
-    assert_eq!(server.revision("default"), revision + 2);
 
     node.ok("account role deputy reader");
     let denial = fails(as_root(&server, "account role deputy administrator"));

@@ -3,7 +3,7 @@
 use ecconfigd_base::time::{format_utc, unix_now};
 use serde_json::{Value, json};
 
-use crate::fixture::{Options, Server, checked_json, eventually, fails, scratch_dir, succeeds};
+use crate::fixture::{Options, Server, checked_json, eventually, fails, succeeds};
 use crate::machine::Machine;
 
 pub const SECOND: &str = "-u second -p secret";
@@ -258,16 +258,10 @@ fn pending_change_neither_vanishes_nor_returns_silently() {
 }
 
 #[test]
-fn signed_change_waits_for_its_time_and_needs_its_approvals_by_then() {
-    let directory = scratch_dir();
-    let (key, public) = crate::signatures::key(directory.path(), "key", "ed25519");
-    let (server, node) = site(&format!(
-        "approval {{ paths = ( \"relay/*\" ) }}\nsignatures = required\n\
-         signer \"postmaster\" {{ keys = ( \"{public}\" ) }}"
-    ));
-    let commit = |options: &str| format!("commit --add-all -m Relay --signing-key {key} {options}");
+fn change_waits_for_its_time_and_needs_its_approvals_by_then() {
+    let (server, node) = site("approval { paths = ( \"relay/*\" ) }");
+    let commit = |options: &str| format!("commit --add-all -m Relay {options}");
     node.write("relay/unapproved.txt", "new\n");
-    assert!(node.fails(1, "commit --add-all -m Unsigned --at +1h").contains("must be signed"));
     let at = format!("--at {}", format_utc("%FT%TZ", unix_now() + 20));
     let unapproved = name_in(&node.fails(11, &commit(&at)));
     node.write("relay/approved.txt", "new\n");
@@ -282,34 +276,18 @@ fn signed_change_waits_for_its_time_and_needs_its_approvals_by_then() {
     );
     assert_eq!(server.revision("default"), 1);
 
-    // A password is not enough to schedule a commit that was signed for something else.
-    node.write("draft.txt", "new\n");
-    node.fails(11, &commit("--propose"));
-    let draft = server.curl("/subclusters/default/proposals").send().json();
-    let draft =
-        draft.as_array().unwrap().iter().find(|proposal| proposal["schedule"].is_null()).unwrap();
-    let refspec = format!("{}:refs/heads/proposals/stolen", draft["commit"].as_str().unwrap());
-    let option = format!("at={}", format_utc("%FT%TZ", unix_now() + 3600));
-    let stolen = server.git().clone_of("default").git(&["push", "-o", &option, "origin", &refspec]);
-    assert!(fails(stolen).contains("was already pushed"));
-
     std::thread::sleep(std::time::Duration::from_secs(10));
     wait_until_none_is_pending(&server);
     assert_cancelled(&server, &unapproved, "0 of 1 required approvals");
     assert_eq!(server.bare("default", &["ls-tree", "--name-only", "boot:relay"]), "approved.txt\n");
 
-    // Nobody would have signed the result of a merge.
+    // An undo can be scheduled too.
     node.write("free.txt", "new\n");
     node.ok(&commit(""));
-    let undo = format!("revert-revision --yes --signing-key {key} --at +1h 3");
-    let outdated = name_in(&node.ok(&undo));
-    node.write("other.txt", "new\n");
-    assert!(node.warns(&commit("")).contains("because signatures are required"));
-    name_in(&node.ok(&undo));
-    assert_eq!(server.revision("default"), 4);
+    name_in(&node.ok("revert-revision --yes --at +1h 3"));
+    assert_eq!(server.revision("default"), 3);
     let server = restart_later(server, 60);
     wait_until_none_is_pending(&server);
-    assert_cancelled(&server, &outdated, "because signatures are required");
     assert!(!server.bare("default", &["ls-tree", "boot"]).contains("free.txt"));
 }
 

@@ -171,13 +171,8 @@ fn nothing_prompts_without_a_terminal() {
     let mut anonymous = Machine::of(&server);
     anonymous.password.clear();
     let fresh = Machine::new(&server);
-    let key = machine.root.join("signing-key");
-    let mut keygen = Command::new("ssh-keygen");
-    keygen.args(["-q", "-t", "ed25519", "-a", "1", "-N", "passphrase", "-f"]).arg(&key);
-    assert!(keygen.status().unwrap().success());
     machine.commit_file("default/first.txt", "\n");
     machine.write("default/untracked.txt", "\n");
-    let sign = format!("commit --add-all --signing-key {}", key.display());
     let twin = Machine::of(&server);
     for has_tty in [false, true] {
         let new = format!("default/{has_tty}.txt");
@@ -190,7 +185,6 @@ fn nothing_prompts_without_a_terminal() {
             (&machine, "rollback 1", 1, "--yes"),
             (&machine, "subcluster delete default", 1, "--yes"),
             (&machine, "secret edit default/key", 1, "--from"),
-            (&machine, &sign, 1, "ssh-agent"),
             (&machine, &format!("commit --add-all {new}"), 0, "Committed revision"),
             (&machine, "log", 0, "first.txt"),
         ] {

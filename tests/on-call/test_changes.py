@@ -5,7 +5,7 @@ from urllib.parse import quote
 
 import incident
 from browser import Browser
-from servers import Server, run
+from servers import Server
 from test_pages import HOSTILE
 
 EDIT = "/console/edit?s=default&path=a.conf"
@@ -98,14 +98,7 @@ class Changes(TestCase):
         self.assertIn("Delete c.conf", browser.press("Delete file").text)
         self.assertEqual([self.file(), self.file("c.conf")], ["# a\n", None])
 
-    def test_console_enforces_approvals_and_signatures(self):
-        self.server.commit("default", {"a.conf": "# a\n"})
-        run("ssh-keygen", "-t", "ed25519", "-N", "", "-f", self.server.root / "key")
-        key = (self.server.root / "key.pub").read_text().strip()
-        self.server.configure(f'signatures = required\nsigner "a" {{ keys = ( "{key}" ) }}')
-        self.assertIn("must be signed", self.browser.open(EDIT).fill(content="# b", message="B").press("Commit").text)
-        self.assertIn("must be signed", self.browser.open("/console/revert?s=default&r=2").text)
-        self.setUp()
+    def test_console_enforces_approvals(self):
         self.server.commit("default", {"a.conf": "# a\n"})
         self.server.configure("approval { }")
         browser = self.browser.open(EDIT).fill(content="# b", message="B")

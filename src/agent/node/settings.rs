@@ -33,7 +33,7 @@ pub(super) fn settings_in(working_copy: &WorkingCopy, commits: &[Oid]) -> Settin
 }
 
 /// The settings at the checked-out commits.
-pub fn checked_out_settings(working_copy: &WorkingCopy) -> Settings {
+pub(crate) fn checked_out_settings(working_copy: &WorkingCopy) -> Settings {
     let heads = working_copy.heads().unwrap_or_default().into_iter();
     settings_in(working_copy, &heads.map_while(|head| head).collect::<Vec<_>>())
 }

@@ -24,8 +24,6 @@ pub struct AccessExplanation {
     pub approvals: usize,
     /// The `approval` stanza that requires them.
     pub approval: Option<DecidingRule>,
-    /// Whether the commit must be signed.
-    pub requires_signature: bool,
     /// Why the rules are not those of the latest revision of `global`.
     pub settings_problem: Option<String>,
 }

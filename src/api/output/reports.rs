@@ -57,8 +57,6 @@ pub struct LoggedRevision {
     pub approved_by: Vec<String>,
     /// The reason given with `--force-invalid`.
     pub forced: Option<String>,
-    /// The name of the signer, or `INVALID`.
-    pub signature: Option<String>,
     /// When it was committed.
     pub time: i64,
     /// The commit message.

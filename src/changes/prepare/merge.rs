@@ -20,7 +20,6 @@ use crate::proposals::{MergedFiles, ProposalHalf};
 pub fn merge(
     record: &WaitingChange,
     half: &ProposalHalf,
-    requires_signatures: bool,
     committer: &Author,
     spool_dir: &Path,
 ) -> Result<(RefCommand, Option<Quarantine>), Error> {
@@ -28,7 +27,7 @@ pub fn merge(
     let boot = |new: Oid| RefCommand { name: BOOT.into(), old: head.into(), new: new.into() };
     // Even a commit that is used as it is must pass the checks of its base.
     let live = MergedFiles::at(subcluster, head)?;
-    let files = live.merge(record, requires_signatures)?.map_err(Error::Inapplicable)?;
+    let files = live.merge(record)?.map_err(Error::Inapplicable)?;
 
     let repository = &live.repository;
     let proposed = repository.find_commit(proposal.commit.into())?;

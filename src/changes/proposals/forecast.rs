@@ -13,7 +13,7 @@ use ecconfigd_state::{State, WaitingChange};
 use parking_lot::Mutex;
 
 use super::merge::MergedFiles;
-use crate::{ConfigStore, active_settings};
+use crate::ConfigStore;
 
 /// The changes that wait, and the revisions to try them on.
 pub struct ForecastInput<'a> {
@@ -40,7 +40,6 @@ struct ForecastKey {
     versions: Vec<u64>,
     unauthorized: Vec<u64>,
     heads: BTreeMap<String, Id>,
-    requires_signatures: bool,
 }
 
 impl<'a> ForecastInput<'a> {
@@ -86,7 +85,6 @@ impl<'a> ForecastInput<'a> {
             versions: self.changes.iter().map(|record| record.version).collect(),
             unauthorized: self.unauthorized.clone(),
             heads: self.heads.clone(),
-            requires_signatures: active_settings(store)?.settings.cluster.requires_signatures,
         };
 
         // Held during the merges, so that concurrent requests wait for one result.
@@ -134,10 +132,9 @@ struct Trial<'a> {
 impl Trial<'_> {
     /// Returns the conflict. Without one, a scheduled change becomes the base of the later ones.
     fn try_change(&mut self, record: &WaitingChange) -> Result<Option<Message>, Error> {
-        let requires_signatures = self.key.requires_signatures;
         let mut results: Vec<(&str, TreeFiles)> = Vec::new();
         for part in &record.change.parts {
-            match self.files_of(&part.subcluster)?.merge(record, requires_signatures)? {
+            match self.files_of(&part.subcluster)?.merge(record)? {
                 Ok(merged) => results.push((&part.subcluster, merged)),
                 Err(conflict) => return Ok(Some(conflict)),
             }

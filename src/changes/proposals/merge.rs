@@ -39,7 +39,6 @@ enum Conflict {
         name: String,
     },
     Predecessor(String),
-    UnsignedMerge,
 }
 
 /// The files of one subcluster, as a revision has them or as they will be after some scheduled changes.
@@ -100,44 +99,30 @@ impl MergedFiles {
     pub(crate) fn merge(
         &self,
         record: &WaitingChange,
-        requires_signatures: bool,
     ) -> Result<Result<TreeFiles, Message>, Error> {
         let name = self.subcluster.name().as_str();
         let tip = record.change.part(name).map_or(Id::ZERO, |part| part.commit);
         let base = base_of_change(&self.subcluster, &self.repository, self.head, record)?;
-        let merged = match self.check_base(record, base, requires_signatures)? {
+        let merged = match self.check_base(record, base) {
             Some(conflict) => Err(conflict),
             None => self.apply(record, &entries_between(&self.repository, base, tip.into())?)?,
         };
         Ok(merged.map_err(|conflict| conflict.describe(record)))
     }
 
-    fn check_base(
-        &self,
-        record: &WaitingChange,
-        base: Oid,
-        requires_signatures: bool,
-    ) -> Result<Option<Conflict>, Error> {
+    fn check_base(&self, record: &WaitingChange, base: Oid) -> Option<Conflict> {
         let predecessor = record.predecessor(self.subcluster.name().as_str());
         if let Some(earlier) = predecessor
             && !earlier.is_deployed
             && !self.applied.contains(&earlier.version)
             && self.subcluster.revision_of(earlier.commit).is_none()
         {
-            return Ok(Some(Conflict::Predecessor(earlier.name.clone())));
+            return Some(Conflict::Predecessor(earlier.name.clone()));
         }
         if base.is_zero() && !self.head.is_zero() {
-            return Ok(Some(Conflict::History));
+            return Some(Conflict::History);
         }
-        // Nobody has to approve a scheduled change, so a password must not be enough to apply an old signed commit to
-        // files that its signer has never seen.
-        if requires_signatures && record.conditions.at.is_some() {
-            let is_next = predecessor.is_some() || base == self.head && self.applied.is_empty();
-            if !is_next || self.files != files_of(&self.repository, base)? {
-                return Ok(Some(Conflict::UnsignedMerge));
-            }
-        }
-        Ok(None)
+        None
     }
 
     fn apply(
@@ -236,11 +221,8 @@ impl Conflict {
             Self::EarlierChange { path, name } => {
                 format!("conflicts in {} with change {name}, which is due earlier", shown(path))
             }
-            Self::Predecessor(name) => format!("builds on change {name}, which is cancelled or blocked"),
-            Self::UnsignedMerge => {
-                "cannot be merged with a newer revision or an earlier scheduled change, because signatures are \
-                 required"
-                    .into()
+            Self::Predecessor(name) => {
+                format!("builds on change {name}, which is cancelled or blocked")
             }
         };
         if record.conditions.at.is_none() {

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use ecconfigd_base::message::Message;
-use ecconfigd_git::commit_signature::CommitSignature;
 use ecconfigd_git::diff::{Audience, Diff, DiffBuilder};
 use ecconfigd_git::protocol::{BAKE, INCLUDE, NOW, RETRY, WAVES};
 use ecconfigd_policy::approval::ChangeProposal;
@@ -20,8 +19,6 @@ use crate::secrets::{PlaintextComparer, SubclusterKeys};
 const MAX_MESSAGE: usize = 1_000;
 /// Maximum number of a proposal's commits whose authors are looked up, starting with the newest.
 const MAX_COMMITS: usize = 1_000;
-/// Maximum number of a proposal's commits whose signatures are verified. Any others count as unsigned.
-const MAX_SIGNATURES: usize = 100;
 /// Maximum number of earlier bases whose patches are compared with the current one.
 const MAX_BASES: u64 = 20;
 
@@ -64,7 +61,6 @@ impl Review {
         let mut halves = Vec::new();
         let mut entries = Vec::new();
         let mut authors = Vec::new();
-        let mut signatures = Vec::new();
         let mut base_moved = false;
         for (part, snapshot) in parts.iter().zip(snapshots) {
             let subcluster = store.get(&part.subcluster)?;
@@ -76,7 +72,6 @@ impl Review {
                 base_moved |= half.has_base_moved(repository, record, part, &own)?;
                 let pending = pending_commits(repository, tip, &[half.head, half.base])?;
                 authors.extend(half.authors(repository, record, &pending)?);
-                signatures.extend(signatures_of(repository, &pending));
                 entries.push(own);
                 Ok(())
             })?;
@@ -99,19 +94,17 @@ impl Review {
             files: entries.iter().map(Vec::len).sum(),
             proposed_by: record.proposed_by(),
             authors,
-            signatures,
-            is_first_seen: record.is_first_seen,
             approvals: approvals_of(record),
         };
         Ok(Self { record: record.clone(), halves, entries, facts, author, message, base_moved })
     }
 
     /// What committing the change now would do. Blocks.
-    pub fn merge_outcome(&self, requires_signatures: bool) -> Result<MergeOutcome, Error> {
+    pub fn merge_outcome(&self) -> Result<MergeOutcome, Error> {
         let mut outcome = MergeOutcome::Unchanged;
         for half in &self.halves {
             let files = MergedFiles::at(&half.subcluster, half.head)?;
-            match files.merge(&self.record, requires_signatures)? {
+            match files.merge(&self.record)? {
                 Err(conflict) => return Ok(MergeOutcome::Conflict(conflict)),
                 Ok(merged) if files.is_changed_by(&merged) => outcome = MergeOutcome::Changed,
                 Ok(_) => {}
@@ -245,16 +238,6 @@ pub fn option_list(options: &ChangeOptions) -> Vec<String> {
     list.extend(reverts.iter().map(|change| format!("reverts={change}")));
     list.sort_unstable();
     list
-}
-
-fn signatures_of(repository: &Repository, commits: &[Oid]) -> Vec<CommitSignature> {
-    let verified = commits.iter().take(MAX_SIGNATURES);
-    let mut signatures: Vec<_> =
-        verified.map(|commit| CommitSignature::of(repository, *commit)).collect();
-    if commits.len() > MAX_SIGNATURES {
-        signatures.push(CommitSignature::Missing);
-    }
-    signatures
 }
 
 /// The error for a proposal that does not exist.

@@ -158,10 +158,9 @@ impl Site {
     }
 
     /// Returns the new content of [`RELAY`].
-    fn deploy(&mut self, name: &str, requires_signatures: bool) -> String {
+    fn deploy(&mut self, name: &str) -> String {
         let Review { record, halves, .. } = self.review(name);
-        let merged =
-            prepare::merge(&record, &halves[0], requires_signatures, &author(), self.dir.path());
+        let merged = prepare::merge(&record, &halves[0], &author(), self.dir.path());
         let (boot, pack) = merged.unwrap();
         let mut updates = record.branch_updates(&self.state, WEST, &TransitionStep::Commit);
         updates.push(boot);
@@ -184,9 +183,9 @@ fn scheduled_changes_merge_by_line_but_proposals_do_not() {
     site.commit(RELAY, "closed\n2\n3\nfour\n");
     assert_eq!(site.conflict("first") + &site.conflict("second"), "");
     assert!(site.conflict("proposal").contains("relay.conf has changed"));
-    assert_eq!(site.deploy("first", false), "open\n2\n3\nfour\n");
+    assert_eq!(site.deploy("first"), "open\n2\n3\nfour\n");
     assert_eq!(site.review("second").facts.digest, digest);
-    assert_eq!(site.deploy("second", false), "open\ntwo\n3\nfour\n");
+    assert_eq!(site.deploy("second"), "open\ntwo\n3\nfour\n");
 }
 
 #[test]
@@ -215,10 +214,10 @@ fn change_can_undo_the_one_that_it_builds_on() {
         }
         let shown = site.review("close");
         assert_eq!((shown.facts.files, site.conflict("close")), (1, String::new()));
-        assert_eq!(site.deploy("open", false), format!("open\n2\n3\n{end}"));
+        assert_eq!(site.deploy("open"), format!("open\n2\n3\n{end}"));
         let due = site.review("close");
         assert_eq!((due.facts.digest, due.base_moved), (shown.facts.digest, false));
-        assert_eq!(site.deploy("close", false), format!("closed\n2\n3\n{end}"));
+        assert_eq!(site.deploy("close"), format!("closed\n2\n3\n{end}"));
     }
 }
 
@@ -229,10 +228,10 @@ fn change_never_brings_the_lines_or_commits_of_its_predecessor() {
     let open = site.schedule("open", 1, hidden, "open\n2\n3\n4\n");
     site.push("note", Some(2), site.write(open, "note.txt", "harmless\n"));
     assert_eq!(site.review("note").entries[0].len(), 1);
-    let outcome = site.review("note").merge_outcome(false).unwrap();
+    let outcome = site.review("note").merge_outcome().unwrap();
     assert!(matches!(outcome, MergeOutcome::Conflict(_)));
-    site.deploy("open", false);
-    site.deploy("note", false);
+    site.deploy("open");
+    site.deploy("note");
     assert!(!site.repository().graph_descendant_of(site.head().into(), hidden.into()).unwrap());
 }
 
@@ -243,30 +242,10 @@ fn change_outlives_its_predecessor_only_if_that_was_live_already() {
         let open = site.schedule("open", 1, site.head(), "open\n2\n3\n4\n");
         site.schedule("close", 2, open, BASE);
         site.commit(RELAY, "open\n2\n3\n4\n");
-        assert_eq!(site.review("open").merge_outcome(false).unwrap(), MergeOutcome::Unchanged);
+        assert_eq!(site.review("open").merge_outcome().unwrap(), MergeOutcome::Unchanged);
         site.cancel("open", is_deployed);
         assert_eq!(site.conflict("close").contains("builds on change open"), !is_deployed);
     }
-}
-
-#[test]
-fn signed_change_is_merged_only_onto_its_predecessor() {
-    let mut site = Site::new();
-    let base = site.head();
-    let first = site.write(base, RELAY, "first\n");
-    let open = site.schedule("open", 1, first, "open\n2\n3\n4\n");
-    let close = site.schedule("close", 2, open, BASE);
-    site.schedule("again", 3, close, "open\n2\n3\n4\n");
-    site.push("unrelated", Some(4), site.write(base, "note.txt", "old\n"));
-    site.deploy("open", true);
-    assert_eq!(site.deploy("close", true), BASE);
-    let is_blocked = |site: &Site, name| {
-        matches!(site.review(name).merge_outcome(true).unwrap(), MergeOutcome::Conflict(_))
-    };
-    // The files are those of its base again, but the signer has not seen the revisions since.
-    assert!(is_blocked(&site, "unrelated") && !is_blocked(&site, "again"));
-    site.commit("other.txt", "new\n");
-    assert!(is_blocked(&site, "again"));
 }
 
 #[test]

@@ -1,18 +1,14 @@
-//! Collects the paths and signatures that [`ecconfigd_policy`] needs to authorize a change to the live configuration.
+//! Collects the paths and revisions that [`ecconfigd_policy`] needs to authorize a change to the live configuration.
 
 use std::collections::BTreeSet;
 
-use ecconfigd_git::commit_signature::{CommitSignature, signed_payload};
-use ecconfigd_git::object_header::ObjectHeader;
-use ecconfigd_git::protocol::Id;
 use ecconfigd_policy::{ConfigChange, NewSubcluster, PolicyRejection};
 use ecconfigd_repository::{
-    Error, PathBudget, Quarantine, RemovedRepository, Subcluster, SubclusterName, changed_between,
-    changed_paths, new_objects,
+    Error, PathBudget, SubclusterName, changed_between, changed_paths, new_objects,
 };
 use ecconfigd_settings::ActiveSettings;
 use ecconfigd_state::Origin;
-use git2::{ObjectType, Oid, Repository};
+use git2::{Oid, Repository};
 
 use crate::prepare::template_tree;
 use crate::{ConfigStore, PreparedChange, active_settings};
@@ -23,7 +19,6 @@ const MAX_COMMITS: usize = 1_000;
 /// Returns the rejection if the change is not authorized. `live` is the current revision, or zero, and `paths` is the
 /// net change.
 pub(super) fn check(
-    store: &ConfigStore,
     repository: &Repository,
     active: &ActiveSettings,
     change: &ConfigChange<'_>,
@@ -43,102 +38,7 @@ pub(super) fn check(
     } else {
         paths
     };
-    let must_be_signed = match change.signed_commit(&active.settings) {
-        Some(tip) => new_commits(repository, live, tip.into())?,
-        None => Vec::new(),
-    };
-    let signatures = must_be_signed
-        .into_iter()
-        .map(|commit| (commit.into(), CommitSignature::of(repository, commit)));
-    if let Err(rejection) = change.authorize(active, paths, signatures) {
-        return Ok(Some(rejection));
-    }
-
-    // A signature names neither a subcluster nor a branch, so anyone who can fetch a signed commit
-    // could replay it elsewhere.
-    let is_reused =
-        change.needs_new_signature(&active.settings) && is_reused(store, repository, change)?;
-    Ok(is_reused.then_some(PolicyRejection::ReusedSignature { commit: change.commit }))
-}
-
-/// Whether the commit was signed for something else. A repeated push does not count.
-fn is_reused(
-    store: &ConfigStore,
-    repository: &Repository,
-    change: &ConfigChange<'_>,
-) -> Result<bool, Error> {
-    let own = store.get(change.subcluster)?;
-    let is_head = own.snapshot().head.is_some_and(|head| head.commit == change.commit);
-    if is_head || own.revision_of(change.commit).is_some() {
-        return Ok(false);
-    }
-    Ok(SignedCommit::read(repository, change.commit)?.is_stored(store))
-}
-
-/// Whether any subcluster has this pushed commit, or another one with the same signed payload, even if its branch or
-/// its subcluster has been deleted. Blocks.
-pub fn is_signed_payload_stored(
-    store: &ConfigStore,
-    subcluster: &Subcluster,
-    quarantine: Option<&Quarantine>,
-    commit: Id,
-) -> Result<bool, Error> {
-    let signed =
-        subcluster.read_with(quarantine, |repository| SignedCommit::read(repository, commit))?;
-    Ok(signed.is_stored(store))
-}
-
-struct SignedCommit {
-    id: Oid,
-    tree: Oid,
-    /// `None` if the commit turns out to have no signature.
-    payload: Option<Vec<u8>>,
-}
-
-impl SignedCommit {
-    fn read(repository: &Repository, commit: Id) -> Result<Self, Error> {
-        let id = Oid::from(commit);
-        let tree = repository.find_commit(id)?.tree_id();
-        let payload = signed_payload(repository.odb()?.read(id)?.data());
-        Ok(Self { id, tree, payload })
-    }
-
-    fn is_stored(&self, store: &ConfigStore) -> bool {
-        // An unreadable subcluster must not block the commits to all others.
-        let has_payload = |subcluster: &Subcluster| {
-            subcluster.read(|repository| self.is_in(repository)).unwrap_or(false)
-        };
-        // Deleting an unprotected subcluster must not make its commits look new.
-        let was_deleted = |removed: &RemovedRepository| {
-            removed.open(store).is_ok_and(|subcluster| has_payload(&subcluster))
-        };
-        store.opened_subclusters().iter().any(|subcluster| has_payload(subcluster))
-            || self.payload.is_some() && RemovedRepository::all(store.dir()).iter().any(was_deleted)
-    }
-
-    fn is_in(&self, repository: &Repository) -> Result<bool, Error> {
-        let odb = repository.odb()?;
-        if odb.exists(self.id) {
-            return Ok(true);
-        }
-        // The payload names the tree, and most commits have a new one, which spares them the search.
-        if self.payload.is_none() || !odb.exists(self.tree) {
-            return Ok(false);
-        }
-        // A walk from the references would miss the commits of deleted branches.
-        let mut objects = Vec::new();
-        odb.foreach(|id| {
-            objects.push(*id);
-            true
-        })?;
-        for id in objects {
-            let (_, kind) = odb.header(id)?;
-            if kind == ObjectType::Commit && signed_payload(odb.read(id)?.data()) == self.payload {
-                return Ok(true);
-            }
-        }
-        Ok(false)
-    }
+    Ok(change.authorize(active, paths).err())
 }
 
 /// Returns the rejection if `account` may not create this subcluster. Blocks.

@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `validate` | which refs an account may update or delete, and which names are allowed |
 //! | `fast_forward` | `boot` and `running` accept only fast-forwards |
-//! | `commit_rules` | no rule: collects the paths, revisions and signatures that [`ecconfigd_policy`] authorizes |
+//! | `commit_rules` | no rule: collects the paths and revisions that [`ecconfigd_policy`] authorizes |
 //! | `content` | fsck and connectivity of new commits; add new content checks here |
 //! | `attributes` | git must not convert files: `.gitattributes` |
 //! | `headers` | commit and tag headers |
@@ -30,7 +30,7 @@ mod tree_rules;
 mod tree_size;
 mod validate;
 
-pub use commit_rules::{authorize_creation, is_signed_payload_stored};
+pub use commit_rules::authorize_creation;
 pub(super) use imported::check_imported;
 pub use imported::{entry_rejection_reason, is_ordinary_ref};
 pub use other_authors::OtherAuthorRevisions;

@@ -440,6 +440,6 @@ impl PushValidator<'_> {
         let head = self.content.snapshot.head.map_or(Id::ZERO, |head| head.commit);
         // The old value of a proposal's branch is not live, so its commits are authorized again.
         let live = if is_proposal { head } else { command.old };
-        commit_rules::check(self.store, self.repository, self.active, &change, live.into(), paths)
+        commit_rules::check(self.repository, self.active, &change, live.into(), paths)
     }
 }

@@ -409,7 +409,7 @@ impl PendingCommit<'_> {
         format!("{:.7}", HEXLOWER.encode(&hash))
     }
 
-    /// One command for each half, as a push, so that a password alone is not enough where signatures are required.
+    /// One command for each half.
     fn change<'a>(&'a self, commands: &'a [RefCommand]) -> NewChange<'a> {
         let parts = self.halves.iter().zip(commands).map(|(half, command)| PartUpdates {
             subcluster: &half.subcluster,

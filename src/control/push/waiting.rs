@@ -4,9 +4,7 @@ use ecconfigd_api::{AuditAction, BLOCKED_WARNING, BLOCKS_WARNING};
 use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::time::utc;
 use ecconfigd_changes::proposals::{ForecastInput, ProposalAncestry};
-use ecconfigd_changes::{active_settings, is_signed_payload_stored};
 use ecconfigd_git::protocol::{Id, RefCommand};
-use ecconfigd_policy::PolicyRejection;
 use ecconfigd_policy::access::Action;
 use ecconfigd_policy::approval::PROPOSALS;
 use ecconfigd_policy::schedule::check_time;
@@ -89,7 +87,6 @@ fn describe_push(
         name: name.to_owned(),
         options: rollouts::change_options(app, caller, &subclusters, options)?,
         at: options.at,
-        is_first_seen: caller.token().is_some_and(|token| !token.limits().is_login),
         ..ProposalPush::default()
     };
 
@@ -107,15 +104,10 @@ fn describe_push(
             command.new,
         )?;
         push.contributions.extend(ancestry.contributions);
-        if push.is_first_seen {
-            push.is_first_seen =
-                !is_signed_payload_stored(&app.store, subcluster, quarantine, command.new)?;
-        }
 
         if let Some(at) = options.at {
             push.builds_on.extend(ancestry.predecessor);
             check_schedule(change, state, &push, at)?;
-            check_signature_is_new(change, state, part, name, command.new)?;
             let subcluster = part.name();
             let commit = command.new;
             let what = format!(
@@ -163,30 +155,6 @@ fn check_schedule(
                 .hint("choose a later time, or base the change on the newest revision"),
             ));
         }
-    }
-    Ok(())
-}
-
-/// No approver has to look at a scheduled change, so it is as good as a push to `boot`.
-fn check_signature_is_new(
-    change: &NewChange<'_>,
-    state: &State,
-    part: &PartUpdates<'_>,
-    name: &str,
-    commit: Id,
-) -> Result<(), Error> {
-    let store = &change.app.store;
-    if !active_settings(store)?.settings.cluster.requires_signatures {
-        return Ok(());
-    }
-    // An ordinary proposal of this name does not count, because it can be deleted before this push is applied.
-    let is_retry = state.changes.named(part.name(), name).is_some_and(|record| {
-        record.is_open()
-            && record.conditions.at == change.options.at
-            && record.change.part(part.name()).is_some_and(|stored| stored.commit == commit)
-    });
-    if !is_retry && is_signed_payload_stored(store, part.subcluster, part.quarantine, commit)? {
-        return Err(Error::Rejected(PolicyRejection::ReusedSignature { commit }.to_message()));
     }
     Ok(())
 }

@@ -210,17 +210,14 @@ fn require_unprotected_secrets(
     paths: &[String],
 ) -> Result<(), Error> {
     let settings = &active_settings(&app.store)?.settings;
-    let needs_signature = settings.cluster.requires_signatures;
     let is_protected = |path: &&String| {
-        needs_signature
-            || approval::required(settings, name.as_str(), &format!("{path}{SUFFIX}")) > 0
+        approval::required(settings, name.as_str(), &format!("{path}{SUFFIX}")) > 0
     };
     let Some(path) = paths.iter().find(is_protected) else { return Ok(()) };
     let message = Message::new(format!(
         "cannot copy subcluster {from} with its history: encrypting \"{}\" for {name} would need \
-         {}",
-        printable(path.as_bytes()),
-        if needs_signature { "a signature" } else { "approval" }
+         approval",
+        printable(path.as_bytes())
     ))
     .note("nothing was changed")
     .hint(format!(

@@ -173,8 +173,8 @@ pub(crate) enum HostCommand {
     },
     /// Restore an earlier global/ecconfigd.conf.
     ///
-    /// Use it if the rules lock the administrators out, such as after a break-in or the loss of all signing keys.
-    /// Commits the file as it was in REVISION, regardless of approvals, writers and signatures. No other file changes,
+    /// Use it if the rules lock the administrators out, such as after a break-in.
+    /// Commits the file as it was in REVISION, regardless of approvals and writers. No other file changes,
     /// and the audit log records it.
     #[command(after_help = examples(&["ecconfigd restore-settings 7"]))]
     RestoreSettings {
@@ -239,7 +239,7 @@ pub(crate) enum HostCommand {
 pub(crate) enum MembersCommand {
     /// Allow a server to join the cluster.
     ///
-    /// While approvals or signatures are required, `eccfg join` is rejected until you have run this on a member. Its
+    /// While approvals are required, `eccfg join` is rejected until you have run this on a member. Its
     /// error shows the name and the key. Root on the admitted server can bypass every rule, so admit only a machine
     /// that you trust.
     #[command(after_help = examples(&[

@@ -58,7 +58,7 @@ pub(crate) fn members(
     Ok(if all_healthy { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// Admits a server, so that it can join while approvals or signatures are required.
+/// Admits a server, so that it can join while approvals are required.
 pub(crate) fn admit(args: &Args, name: &str, key: &str) -> Result<ChangeFlag, Failure> {
     if !is_node_name(name) {
         return Err(Failure::usage(format!("invalid host name {name:?}")));

@@ -71,9 +71,6 @@ impl CommandLine {
     pub fn apply_global_options(&mut self, matches: &ArgMatches) -> Result<(), Error> {
         let levels = std::iter::successors(matches.subcommand(), |(_, level)| level.subcommand());
         let path: Vec<&str> = levels.map(|(name, _)| name).collect();
-        if self.options.signing_key.is_some() && self.command.submit_options().is_none() {
-            return Err(not_taken(&path.join(" "), "--signing-key"));
-        }
         if let Some(subcluster) = &self.options.subcluster {
             // A command on the working copy accepts the name of that one's subcluster, which is not known yet.
             if !takes_subcluster(&path) && self.command.requirement() != Requirement::WorkingCopy {

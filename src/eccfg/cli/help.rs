@@ -136,10 +136,8 @@ pub fn for_display(eccfg: Command) -> Command {
 fn with_relevant_options(command: Command, parents: &[&str]) -> Command {
     let name = command.get_name().to_owned();
     let path = [parents, &[&name]].concat();
-    let creates_commits = command.get_arguments().any(|argument| argument.get_id() == "message");
     let is_relevant = |option: &Arg| match option.get_id().as_str() {
         "subcluster" => takes_subcluster(&path),
-        "signing_key" => creates_commits,
         "username" => true,
         _ => !option.is_global_set(),
     };

@@ -36,7 +36,6 @@ use crate::cli::paths::warn_about_current_directory;
 use crate::cli::requirement::Requirement;
 use crate::cli::selection::SubclusterPair;
 use crate::cli::time::resolve_time;
-use crate::commit::signer::Signer;
 use crate::commit::submission::CommitSubmission;
 use crate::connection::own_subcluster;
 use crate::credentials::{run_account_command, run_token_command};
@@ -71,10 +70,6 @@ pub fn run(
     let tree = session.options.working_copy.clone().unwrap_or(session.layout.working_copy());
     let tree = std::path::absolute(&tree).map_err(Error::file(&tree))?;
     ecconfigd_base::files::check_available(&tree).map_err(|error| Error::refused(error, []))?;
-    let signer = match command.submit_options() {
-        Some(_) => Signer::start(session.options.signing_key.as_deref())?,
-        None => None,
-    };
     let switch = match &command {
         EccfgCommand::Takeover(options) => takeover::prepare_switch(session, options)?,
         _ => None,
@@ -95,7 +90,7 @@ pub fn run(
         Requirement::WorkingCopy => ensure_own_subcluster(session)?,
         Requirement::Node(_) | Requirement::User | Requirement::Server => {}
     }
-    dispatch(session, command, files, switch, CommitSubmission::new(scheduled_at, signer), printer)
+    dispatch(session, command, files, switch, CommitSubmission::new(scheduled_at), printer)
 }
 
 /// Runs a command in the caller's git clone, if it supports that and there is one. Returns whether it has run.

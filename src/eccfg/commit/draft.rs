@@ -2,9 +2,10 @@
 
 use ecconfigd_agent::{fetch_commit, request_heads};
 use ecconfigd_base::message::Message;
-use ecconfigd_worktree::{Checkout, MergeStrategy, TreeFiles, WorkingCopy, write_tree};
-use git2::{Oid, Signature};
+use ecconfigd_worktree::{Checkout, MergeStrategy, TreeFiles, WorkingCopy};
+use git2::Oid;
 
+use super::push::create_commit;
 use super::undo::Undo;
 use super::{RUNNING, Submitter};
 use crate::Error;
@@ -121,7 +122,7 @@ impl Submitter<'_> {
         let mut commits = Vec::new();
         for (checkout, head) in draft.recipe.checkouts.iter().zip(&draft.heads) {
             match draft.part(checkout) {
-                Some(part) => commits.push(part.unsigned_commit()?),
+                Some(part) => commits.push(create_commit(self.session, part, "Draft")?),
                 None => commits.extend(*head),
             }
         }
@@ -161,16 +162,5 @@ impl<'a> DraftChange<'a> {
     /// `None` if the checkout does not change.
     pub fn part(&self, checkout: &Checkout) -> Option<&DraftPart<'a>> {
         self.parts.iter().find(|part| part.checkout.subcluster == checkout.subcluster)
-    }
-}
-
-impl DraftPart<'_> {
-    /// Stands in for the real commit, whose signature may need the user's attention.
-    fn unsigned_commit(&self) -> Result<Oid, Error> {
-        let repository = &self.checkout.repository;
-        let tree = repository.find_tree(write_tree(repository, &self.after)?)?;
-        let parent = self.parent.map(|id| repository.find_commit(id)).transpose()?;
-        let author = Signature::now("eccfg", "eccfg@localhost")?;
-        Ok(repository.commit(None, &author, &author, "Draft", &tree, &Vec::from_iter(&parent))?)
     }
 }

@@ -11,7 +11,6 @@ mod retry;
 pub mod review;
 pub mod saved;
 pub mod schedule;
-pub mod signer;
 pub mod submission;
 pub mod undo;
 

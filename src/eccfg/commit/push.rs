@@ -3,7 +3,7 @@
 use ecconfigd_base::time::timed;
 use ecconfigd_client as client;
 use ecconfigd_client::{PushResult, TransferProgress};
-use ecconfigd_worktree::{BOOT, Checkout, SavedProposal, TreeFiles, revisions, write_tree};
+use ecconfigd_worktree::{BOOT, Checkout, SavedProposal, revisions, write_tree};
 use git2::{ObjectType, Oid, Signature};
 
 use super::draft::{DraftChange, DraftPart};
@@ -12,7 +12,6 @@ use super::retry::{Retries, find_applied};
 use super::{PushOutcome, PushedCommit, Submitter, schedule};
 use crate::Error;
 use crate::commit::next_step::ServerMessages;
-use crate::commit::signer::Signer;
 use crate::outcome::CreatedProposal;
 use crate::output::diagnostics::print_server_messages;
 use crate::session::Session;
@@ -94,15 +93,14 @@ impl Submitter<'_> {
 
     /// Creates one commit for each repository that the draft changes.
     fn create_commits<'a>(
-        &mut self,
+        &self,
         draft: &DraftChange<'a>,
         message: &str,
     ) -> Result<Vec<UnpushedCommit<'a>>, Error> {
         let mut commits = Vec::new();
-        for &DraftPart { checkout, parent, ref after, .. } in &draft.parts {
-            let signer = self.submission.signer.as_mut();
-            let commit = create_commit(self.session, checkout, parent, after, message, signer)?;
-            commits.push(UnpushedCommit { checkout, parent, commit });
+        for part in &draft.parts {
+            let commit = create_commit(self.session, part, message)?;
+            commits.push(UnpushedCommit { checkout: part.checkout, parent: part.parent, commit });
         }
         Ok(commits)
     }
@@ -264,26 +262,17 @@ pub(super) fn with_progress<T>(
     pushed
 }
 
-/// Writes a commit without moving any reference, and signs it if there is a `signer`.
-fn create_commit(
+/// Writes a commit without moving any reference.
+pub(super) fn create_commit(
     session: &Session,
-    checkout: &Checkout,
-    parent: Option<Oid>,
-    files: &TreeFiles,
+    part: &DraftPart<'_>,
     message: &str,
-    signer: Option<&mut Signer>,
 ) -> Result<Oid, Error> {
-    let repository = &checkout.repository;
-    let tree = repository.find_tree(write_tree(repository, files)?)?;
-    let parent = parent.map(|id| repository.find_commit(id)).transpose()?;
+    let repository = &part.checkout.repository;
+    let tree = repository.find_tree(write_tree(repository, &part.after)?)?;
+    let parent = part.parent.map(|id| repository.find_commit(id)).transpose()?;
     let author = signature(session.author())?;
-    let parents: Vec<_> = parent.iter().collect();
-    let Some(signer) = signer else {
-        return Ok(repository.commit(None, &author, &author, message, &tree, &parents)?);
-    };
-    let commit = repository.commit_create_buffer(&author, &author, message, &tree, &parents)?;
-    let commit = String::from_utf8_lossy(&commit);
-    Ok(repository.commit_signed(&commit, &signer.sign(&commit)?, None)?)
+    Ok(repository.commit(None, &author, &author, message, &tree, &Vec::from_iter(&parent))?)
 }
 
 /// The author with this machine's host name and the current time.

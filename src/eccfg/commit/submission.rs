@@ -5,7 +5,6 @@ use ecconfigd_worktree::SavedProposal;
 
 use super::{saved, schedule};
 use crate::Error;
-use crate::commit::signer::Signer;
 use crate::outcome::{Completion, CreatedProposal};
 use crate::output::printer::Printer;
 use crate::session::Session;
@@ -14,15 +13,14 @@ use crate::session::Session;
 pub struct CommitSubmission {
     /// The time of `--at`, in Unix seconds. Commits then become scheduled changes.
     pub scheduled_at: Option<i64>,
-    pub(super) signer: Option<Signer>,
     /// The proposal that the server may have stored, and whose files have to be reset.
     pub(super) sent_proposal: Option<SavedProposal>,
     pub result: CommitResult,
 }
 
 impl CommitSubmission {
-    pub fn new(scheduled_at: Option<i64>, signer: Option<Signer>) -> Self {
-        Self { scheduled_at, signer, sent_proposal: None, result: CommitResult::default() }
+    pub fn new(scheduled_at: Option<i64>) -> Self {
+        Self { scheduled_at, sent_proposal: None, result: CommitResult::default() }
     }
 
     /// Takes a proposal out of the working copy, and completes the result. The working copy must not be locked.

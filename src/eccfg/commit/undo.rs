@@ -1,5 +1,5 @@
-//! Asks the server which revisions make up the changes to undo, and computes the files without them. The commit is
-//! created here so that it can be signed, and the server repeats the computation before it records the undo.
+//! Asks the server which revisions make up the changes to undo, and computes the files without them. The server
+//! repeats the computation before it records the undo.
 
 use ecconfigd_agent::fetch_commit;
 use ecconfigd_api::{

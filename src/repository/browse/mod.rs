@@ -15,6 +15,5 @@ pub use history::{TIME_LIMIT, blame, history};
 pub use pattern::{PatternOptions, SearchPattern, SearchPatternError};
 pub use revision::{
     RevisionInfo, changed_entries, changed_files, commit_of, content_id, diff, revision_info,
-    signature,
 };
 pub use search::{FileSearch, SearchHit, SearchLimit, SearchMode};

@@ -1,6 +1,5 @@
 //! A revision's metadata and diff.
 
-use ecconfigd_git::commit_signature::CommitSignature;
 use ecconfigd_git::diff::{Diff, PatchEntry};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_git::revision_filter::{FilteredRevision, RevisionFilter};
@@ -80,11 +79,6 @@ pub fn revision_info(subcluster: &Subcluster, number: u64) -> Result<RevisionInf
             message,
         })
     })
-}
-
-/// Verifies a commit's signature. Blocks.
-pub fn signature(subcluster: &Subcluster, commit: Id) -> Result<CommitSignature, Error> {
-    subcluster.read(|repository| Ok(CommitSignature::of(repository, commit.into())))
 }
 
 /// The files that differ between two revisions. Blocks.

@@ -165,7 +165,7 @@ impl Store {
     }
 
     /// All subclusters that have been opened, including any that are currently unreadable.
-    pub fn opened_subclusters(&self) -> Vec<Arc<Subcluster>> {
+    pub(crate) fn opened_subclusters(&self) -> Vec<Arc<Subcluster>> {
         self.slots().values().filter_map(Slot::last_opened).collect()
     }
 

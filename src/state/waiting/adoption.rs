@@ -95,7 +95,6 @@ fn store_orphan(
         settings: Id::ZERO,
         pushes: earlier.map(|earlier| earlier.pushes.clone()).unwrap_or_default(),
         contributions: earlier.map(|earlier| earlier.contributions.clone()).unwrap_or_default(),
-        is_first_seen: false,
     };
     state.changes.store(&record);
 }

@@ -48,8 +48,6 @@ pub struct WaitingChange {
     pub pushes: BTreeSet<Contribution>,
     /// Commits that this change shares with earlier pushes, and who pushed them.
     pub contributions: BTreeSet<Contribution>,
-    /// Whether a program has pushed the tips, and no server had their signed content before.
-    pub is_first_seen: bool,
 }
 
 /// What a change waits for. The rules that are in force when it is committed decide how many approvals it needs.

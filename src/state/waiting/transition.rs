@@ -48,8 +48,6 @@ pub struct ProposalPush {
     pub builds_on: Vec<Predecessor>,
     /// The commits that it shares with earlier pushes.
     pub contributions: BTreeSet<Contribution>,
-    /// Whether its signatures were made for this push.
-    pub is_first_seen: bool,
 }
 
 /// What happens to an existing change.
@@ -140,7 +138,6 @@ fn apply_push(
         settings: state.value_of(GLOBAL, BOOT),
         pushes: BTreeSet::new(),
         contributions: push.contributions.clone(),
-        is_first_seen: push.is_first_seen,
     };
 
     for ChangePart { subcluster, .. } in &parts {

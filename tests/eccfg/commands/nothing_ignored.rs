@@ -19,8 +19,7 @@ const ACCEPTED_EVERYWHERE: [&str; 8] = [
 
 /// The other global options, each with a value that does not exist. Whether a command uses the option or rejects it, it
 /// has to fail and name the one or the other.
-const SELECTING: [(&str, &str); 3] =
-    [("--subcluster", "nowhere"), ("--server", "nowhere.invalid"), ("--signing-key", "/no/key")];
+const SELECTING: [(&str, &str); 2] = [("--subcluster", "nowhere"), ("--server", "nowhere.invalid")];
 
 /// A command line for each command: its shortest example.
 fn command_lines() -> Vec<Vec<String>> {

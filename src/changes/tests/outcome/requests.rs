@@ -19,8 +19,6 @@ pub enum Rules {
     ApproveRelay,
     /// Only another account may change [`RELAY`] and the settings.
     Writers,
-    /// Only another person has a signing key.
-    Signatures,
 }
 
 impl Rules {
@@ -33,10 +31,6 @@ impl Rules {
             Self::Writers => {
                 r#"writers "*/relay.txt" { accounts = ( postmaster ) }
                    writers "global/ecconfigd.conf" { accounts = ( postmaster ) }"#
-            }
-            Self::Signatures => {
-                r#"signatures = required
-                   signer "postmaster" { keys = ( "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA" ) }"#
             }
         }
     }
@@ -113,8 +107,8 @@ impl Request {
 }
 
 pub fn rules() -> impl Strategy<Value = Rules> {
-    use Rules::{ApproveAll, ApproveRelay, Signatures, Writers};
-    select(&[ApproveAll, ApproveAll, ApproveRelay, ApproveRelay, Writers, Signatures][..])
+    use Rules::{ApproveAll, ApproveRelay, Writers};
+    select(&[ApproveAll, ApproveAll, ApproveRelay, ApproveRelay, Writers][..])
 }
 
 pub fn request() -> impl Strategy<Value = Request> {

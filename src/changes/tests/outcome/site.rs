@@ -273,12 +273,12 @@ impl TestSite {
             return None;
         }
         let Review { record, halves, facts, .. } = self.review(name)?;
-        let people = People { settings: &Default::default(), account: &|_| None };
+        let people = People { account: &|_| None };
         facts
             .authorize_approval(APPROVER, read.commit, Reviewed::Digest(&read.digest), people)
             .ok()?;
         let (boot, pack) =
-            prepare::merge(&record, &halves[0], false, &author(APPROVER), self.dir.path()).ok()?;
+            prepare::merge(&record, &halves[0], &author(APPROVER), self.dir.path()).ok()?;
         let proposal =
             ChangeProposal { approved_by: vec![APPROVER.into()], ..halves[0].proposal.clone() };
         let deletion = RefCommand { name: PROPOSAL.into(), old: proposal.commit, new: Id::ZERO };
@@ -354,7 +354,6 @@ impl TestSite {
             settings: Id::ZERO,
             pushes: [push].into(),
             contributions: BTreeSet::new(),
-            is_first_seen: false,
         };
         self.proposals.borrow_mut().insert(name.into(), record);
     }

@@ -2,8 +2,7 @@
 
 use ecconfigd_control::{Error, rollouts};
 use ecconfigd_git::merge::revision::origin_of;
-use ecconfigd_policy::signatures;
-use ecconfigd_repository::{RevisionInfo, browse};
+use ecconfigd_repository::RevisionInfo;
 use ecconfigd_validation::counted;
 
 use super::changes::add_changes;
@@ -68,8 +67,6 @@ fn commit_facts(
     at: &BrowsedLocation<'_>,
     info: &RevisionInfo,
 ) -> Result<FactList, Error> {
-    let signature = browse::signature(&at.subcluster, info.commit)?;
-    let signature = signatures::describe(&visit.app.settings().settings, &signature);
     let forced = visit.app.log.state().forced.reason(at.name, info.commit);
     let forced =
         forced.map(|reason| Phrase::badge(Tone::Warning, "Forced despite errors") + " " + reason);
@@ -83,7 +80,6 @@ fn commit_facts(
     Ok(FactList::new([
         ("Date", Phrase::time(info.time)),
         ("ID", Phrase::typed(info.commit)),
-        ("Signature", signature.as_deref().unwrap_or("none").into()),
         ("Cherry-picked from", origin.unwrap_or_default()),
         ("Validation", forced.unwrap_or_default()),
     ]))

@@ -11,7 +11,7 @@ use super::OutputFormat;
 pub enum AccessCommand {
     /// Show whether an account may change a file, and why.
     ///
-    /// Shows the account's role, the writers and approval stanzas that decide, and whether a signature is required.
+    /// Shows the account's role, and the writers and approval stanzas that decide.
     /// Only administrators can ask about other accounts.
     #[command(after_help = examples(&[
         "eccfg access explain postmaster default/ecelerity.conf",

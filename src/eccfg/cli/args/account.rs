@@ -15,7 +15,7 @@ pub enum AccountCommand {
     List,
     /// Create an account.
     ///
-    /// Prompts for the new password, or reads it from standard input. While approvals or signatures are required,
+    /// Prompts for the new password, or reads it from standard input. While approvals are required,
     /// only root on a server can create an administrator who has a password.
     #[command(alias = "create", after_help = examples(&[
         "eccfg account add monitoring",
@@ -25,7 +25,7 @@ pub enum AccountCommand {
     Add(NewAccountOptions),
     /// Change an account's role or its subclusters.
     ///
-    /// While approvals or signatures are required, only root on a server can promote an account to administrator.
+    /// While approvals are required, only root on a server can promote an account to administrator.
     #[command(alias = "set-role", after_help = examples(&[
         "eccfg account role postmaster reader",
         "eccfg account role postmaster administrator --subcluster west",
@@ -46,7 +46,7 @@ pub enum AccountCommand {
     /// Reset an account's password.
     ///
     /// Prompts for the new password, or reads it from standard input. The account's tokens, waiting changes and
-    /// approvals end. While approvals or signatures are required, only root on a server can reset an administrator's
+    /// approvals end. While approvals are required, only root on a server can reset an administrator's
     /// password. To change your own, run `eccfg passwd`.
     #[command(alias = "passwd", after_help = examples(&["eccfg account password postmaster"]))]
     Password(PasswordOptions),

@@ -97,11 +97,6 @@ pub struct GlobalOptions {
     #[arg(long, global = true, hide = true)]
     pub no_auth_cache: bool,
 
-    /// Sign commits with this SSH key: a private key, or the public key of one in ssh-agent [default:
-    /// $ECCFG_SIGNING_KEY].
-    #[arg(long, global = true, value_name = "FILE")]
-    pub signing_key: Option<PathBuf>,
-
     /// Working copy to use, or a directory inside it to limit the command to [default: the checkout that contains the
     /// current directory, or /opt/msys/ecelerity/etc/conf].
     #[arg(long = "wc", alias = "working-copy", global = true, value_name = "PATH")]

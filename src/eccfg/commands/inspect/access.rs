@@ -86,12 +86,9 @@ fn text(explanation: &AccessExplanation) -> String {
         let stanza = format!("approval{name}, which protects \"{}\"", rule.pattern);
         format!("{approvals} required{}", source(rule, &stanza))
     });
-    let signature = if explanation.requires_signature { "required" } else { "not required" };
     let role = explanation.role.as_deref().unwrap_or_default();
     let reason = explanation.reason.iter().flat_map(|reason| ["\n  ", reason]).collect::<String>();
-    format!(
-        "{verdict}{reason}\nRole:       {role}\nWriters:    {writers}\nApproval:   {approval}\nSignature:  {signature}"
-    )
+    format!("{verdict}{reason}\nRole:       {role}\nWriters:    {writers}\nApproval:   {approval}")
 }
 
 fn source(rule: &DecidingRule, stanza: &str) -> String {

@@ -3,7 +3,6 @@
 mod revision_text;
 mod selection;
 
-use ecconfigd_agent::checked_out_settings;
 use ecconfigd_base::message::Message;
 use ecconfigd_base::print::printable;
 use ecconfigd_worktree::{Checkout, WorkingCopy};
@@ -51,7 +50,6 @@ pub fn run(session: &Session, mut options: LogOptions, printer: &mut Printer) ->
         pushed_by: &at_server.pushed_by.unwrap_or_default(),
         approved_by: &at_server.approved_by,
         forced: &at_server.forced.unwrap_or_default(),
-        settings: &checked_out_settings(&working_copy),
     };
 
     let place = if session.user.is_some() { "checkout" } else { "node" };

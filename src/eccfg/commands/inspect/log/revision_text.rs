@@ -5,11 +5,8 @@ use std::collections::BTreeMap;
 use ecconfigd_api::attribution;
 use ecconfigd_api::output::{LoggedPath, LoggedRevision};
 use ecconfigd_base::print::printable;
-use ecconfigd_git::commit_signature::CommitSignature;
 use ecconfigd_git::merge::revision::origin_of;
 use ecconfigd_git::protocol::Id;
-use ecconfigd_policy::signatures;
-use ecconfigd_settings::Settings;
 use ecconfigd_worktree::Checkout;
 use git2::Commit;
 
@@ -33,8 +30,6 @@ pub struct RevisionText<'a> {
     pub approved_by: &'a BTreeMap<Id, Vec<String>>,
     /// The reason given with `--force-invalid`, by commit.
     pub forced: &'a BTreeMap<Id, String>,
-    /// The settings, which list the known signing keys.
-    pub settings: &'a Settings,
 }
 
 impl RevisionText<'_> {
@@ -75,9 +70,6 @@ impl RevisionText<'_> {
                 let reason = printable(reason.as_bytes());
                 text.push(format!("Validation overridden: {reason}\n"));
             }
-            if let Some(signature) = self.signature(&commit) {
-                text.push(format!("Signature: {}\n", printable(signature.as_bytes())));
-            }
             text.push(format!("Changed paths:\n{}\n", self.changed_files(&commit)?));
             lines.for_each(|line| text.push(format!("{line}\n")));
         }
@@ -91,14 +83,6 @@ impl RevisionText<'_> {
 
     fn approvers(&self, commit: Id) -> &[String] {
         self.approved_by.get(&commit).map_or(&[], Vec::as_slice)
-    }
-
-    /// Describes the commit's signature, if it has one.
-    fn signature(&self, commit: &Commit<'_>) -> Option<String> {
-        signatures::describe(
-            self.settings,
-            &CommitSignature::of(&self.checkout.repository, commit.id()),
-        )
     }
 
     fn changed_files(&self, commit: &Commit<'_>) -> Result<String, Error> {
@@ -149,7 +133,6 @@ impl RevisionText<'_> {
             pushed_by: self.pushed_by.get(&id).cloned(),
             approved_by: self.approvers(id).to_vec(),
             forced: self.forced.get(&id).cloned(),
-            signature: self.signature(&commit),
             time: history.time_of(&commit).seconds(),
             message: decode(&commit, commit.message_bytes()),
             changes: changes.collect(),
