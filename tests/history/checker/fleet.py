@@ -21,11 +21,16 @@ class Fleet:
         hosts.create_for_nodes(count, len(cluster.members))
         cluster.create_subcluster(SUBCLUSTER)
         self.commit()
+        # A node gets its first files from one member, which may be a read replica that is behind.
+        until("all members have the commit", lambda: all(map(self._has_file, cluster.members)))
         self.nodes = [Node(number, cluster) for number in range(count)]
         with ThreadPoolExecutor(3) as pool:
             list(pool.map(lambda node: node.bootstrap(SUBCLUSTER), self.nodes))
         for node in self.nodes:
             node.start()
+
+    def _has_file(self, member):
+        return self.cluster.request(member.number, "GET", f"/config/{SUBCLUSTER}/boot/{pack.FILE}")[0] == 200
 
     def get(self, path):
         """Returns the JSON from the first member that responds successfully."""
