@@ -128,8 +128,7 @@ fn every_command_has_documented_json_output() {
     visit(&ecconfigd_eccfg::command(), "eccfg", &mut without, &mut undocumented);
     visit(&ecconfigd::daemon::command(), "ecconfigd", &mut without, &mut undocumented);
     without.sort();
-    let exceptions =
-        ["eccfg cat", "eccfg helper", "eccfg secret show", "eccfg watch", "ecconfigd export-svn"];
+    let exceptions = ["eccfg cat", "eccfg helper", "eccfg secret show", "eccfg watch"];
     assert_eq!(without, exceptions);
     assert!(
         undocumented.is_empty(),

@@ -53,7 +53,6 @@ root 69 'has no members to remove' members remove cm2
 timeout 30 sh -c 'until ecconfigd audit | grep -q auditor; do sleep 0.1; done' || true
 root 0 auditor audit
 root 0 '' check default
-root 0 'Revision-number: 1' export-svn default
 printf '%s\n' 'SVN-fs-dump-format-version: 2' '' 'Revision-number: 1' '' \
     'Node-path: boot' 'Node-kind: dir' 'Node-action: add' '' >west.dump
 root 0 'west: revisions 1 to 1' import-svn west.dump west

@@ -5,8 +5,9 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use crate::fixture::secrets::{create_key, encrypt};
-use crate::fixture::{Clone, Report, Server, checked_json, eventually, fails, succeeds, text};
+use crate::fixture::{Clone, Report, Server, checked_json, eventually, succeeds, text};
 use crate::long_poll::LongPoll;
+use crate::svn_export::Export;
 
 const ROLLOUT: &str = "/subclusters/default/rollout";
 const POLL: &str = "/subclusters?name=default&name=global";
@@ -71,34 +72,42 @@ fn start() -> Server {
 
 #[test]
 fn subversion_gets_no_revision_that_is_rolling_out_or_stopped() {
-    for (name, has_waves) in [("default", true), ("global", true), ("default", false)] {
+    for (name, has_waves, is_stopped) in [
+        ("default", true, false),
+        ("default", true, true),
+        ("global", true, false),
+        ("global", true, true),
+        ("default", false, false),
+    ] {
         let mut server = if has_waves { start() } else { Server::start() };
         report(&server, "mta1", None);
-        let export = |server: &Server| succeeds(server.ecconfigd(&["export-svn", name], ""));
-        let stable = export(&server);
-        assert!(stable.contains(&format!("Revision-number: {}", server.revision(name))));
+        let stable = server.revision(name);
         push(&server.git().clone_of(name), "a.conf", "a\n", &[]);
-        assert_eq!(export(&server), stable);
-        let warning = format!("omitted revision {} of subcluster {name}", server.revision(name));
-        assert!(text(&server.ecconfigd(&["export-svn", name], "")).contains(&warning));
-        if has_waves {
+        if is_stopped {
             report(&server, "mta1", Some(&assignment(&server, "mta1")["release"]));
             eventually("the rollout stops", || status(&server)["state"] == "stopped");
-            assert_eq!(export(&server), stable);
         }
         server.stop();
-        assert_eq!(export(&server), stable);
+
+        let export = Export::of(&server, &[]);
+
+        let dump = export.dump(name);
+        let last = dump.lines().rfind(|line| line.starts_with("Revision-number: "));
+        assert_eq!(last.unwrap(), format!("Revision-number: {stable}"));
+        let warning = format!("omitted revision {} of subcluster {name}", stable + 1);
+        assert!(export.printed.contains(&warning), "{}", export.printed);
     }
 }
 
 #[test]
 fn export_requires_a_choice_for_a_secret_that_is_still_rolling_out() {
-    let server = start();
+    let mut server = start();
     let recipient = create_key(server.curl("/subclusters/default/secret-keys"), None);
     server.git().clone_of("default").push_file("a.key.age", encrypt(&recipient, "plaintext\n"));
+    server.stop();
 
-    let refused = fails(server.ecconfigd(&["export-svn", "default"], ""));
-    let dump = succeeds(server.ecconfigd(&["export-svn", "default", "--secrets", "decrypt"], ""));
+    let refused = Export::refusal(&server, &[]);
+    let dump = Export::of(&server, &["--secrets", "decrypt"]).dump("default");
 
     assert!(refused.contains("because it has secrets"), "{refused}");
     assert!(!dump.contains("plaintext"), "{dump}");
@@ -106,7 +115,7 @@ fn export_requires_a_choice_for_a_secret_that_is_still_rolling_out() {
 
 #[test]
 fn subversion_gets_nothing_while_subclusters_differ_in_global() {
-    let server = Server::start();
+    let mut server = Server::start();
     server.curl("/subclusters/west").method("PUT");
     let global = server.git().clone_of("global");
     global.push_file("ecconfigd.conf", "rollout \"west\" { freeze = yes }\n");
@@ -116,10 +125,9 @@ fn subversion_gets_nothing_while_subclusters_differ_in_global() {
     eventually("default completes", || {
         assignment(&server, "mta1")["stable"]["global"]["revision"] == 3
     });
-    for name in ["default", "global"] {
-        let refused = fails(server.ecconfigd(&["export-svn", name], ""));
-        assert!(refused.contains("different revisions of global"), "{refused}");
-    }
+    server.stop();
+    let refused = Export::refusal(&server, &[]);
+    assert!(refused.contains("different revisions of global"), "{refused}");
 }
 
 #[test]

@@ -1,12 +1,72 @@
-//! `ecconfigd export-svn` keeps the old repository in sync, revision by revision.
+//! `ecconfigd takeover --undo --export` gives the old repository the new revisions.
+
+use std::fs::{self, File};
+use std::path::Path;
+use std::process::Output;
+
+use tempfile::TempDir;
 
 use crate::fixture::secrets::{create_key, encrypt, files_containing, private_key};
-use crate::fixture::{Server, Svn, eventually, fails, succeeds, text};
+use crate::fixture::{Server, Svn, eventually, fails, scratch_dir, succeeds, text};
+
+/// The record of a takeover that found no repositories. With it, any server can be undone, even without Subversion.
+const TAKEOVER_RECORD: &str = r#"{"is_complete": true, "names": [], "heads": {}}"#;
+const ARCHIVE: &str = "since.tar";
+
+/// The result of an undo with `--export`.
+pub struct Export {
+    pub printed: String,
+    /// Contains the unpacked archive.
+    directory: TempDir,
+}
+
+impl Export {
+    /// Undoes the takeover of a stopped server.
+    #[track_caller]
+    pub fn of(server: &Server, options: &[&str]) -> Self {
+        let directory = scratch_dir();
+        let archive = directory.path().join(ARCHIVE);
+        let output = undo(server, &archive, options);
+        let printed = text(&output);
+        succeeds(output);
+        tar::Archive::new(File::open(archive).unwrap()).unpack(directory.path()).unwrap();
+        Self { printed, directory }
+    }
+
+    /// Asserts that the undo fails, writes nothing and leaves the data in place. Returns the error.
+    #[track_caller]
+    pub fn refusal(server: &Server, options: &[&str]) -> String {
+        let directory = scratch_dir();
+        let error = fails(undo(server, &directory.path().join(ARCHIVE), options));
+        assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 0);
+        assert!(server.repository("default").exists());
+        error
+    }
+
+    #[track_caller]
+    pub fn dump(&self, subcluster: &str) -> String {
+        fs::read_to_string(self.directory.path().join(format!("{subcluster}.dump"))).unwrap()
+    }
+
+    /// Loads the dump of `default` into the old repository.
+    #[track_caller]
+    fn load(&self, svn: &Svn) {
+        svn.run_in(self.directory.path(), "svnadmin load -q $REPO <default.dump");
+    }
+}
+
+fn undo(server: &Server, archive: &Path, options: &[&str]) -> Output {
+    let takeover = server.root.join("var/ecconfigd-takeover");
+    fs::create_dir_all(&takeover).unwrap();
+    fs::write(takeover.join("server.json"), TAKEOVER_RECORD).unwrap();
+    let command = ["takeover", "--undo", "--export", archive.to_str().unwrap()];
+    server.ecconfigd(&[&command, options].concat(), "")
+}
 
 #[test]
 #[ignore = "needs Subversion"]
 fn exported_revisions_reach_the_old_repository_and_its_working_copies() {
-    let server = Server::start();
+    let mut server = Server::start();
     let svn = Svn::new("default", "mkdir -p boot/{empty/below,other}; ci");
     succeeds(server.ecconfigd(&["import-svn", svn.path(), "default"], ""));
     let clone = server.git().clone_of("default");
@@ -18,38 +78,37 @@ fn exported_revisions_reach_the_old_repository_and_its_working_copies() {
     ] {
         svn.run_in(&clone.path, change);
         clone.push_file("change", change);
-        svn.run(&format!("$ECCONFIGD --root {:?} export-svn default --after $(svnlook youngest $REPO) | svnadmin load -q $REPO
-            svn update -q; diff -r -x .git -x below boot {:?}", server.root, clone.path));
     }
-    svn.assert_same_as(&server.repository("default"));
-    assert!(
-        fails(server.ecconfigd(&["export-svn", "default", "--after", "7"], ""))
-            .contains("from 2 to 6")
-    );
+    server.stop();
+    Export::of(&server, &[]).load(&svn);
+    for revision in 3..=6 {
+        svn.run(&format!("svn update -q -r {revision}"));
+    }
+    svn.run(&format!("diff -r -x .git -x below boot {:?}", clone.path));
+    svn.assert_same_as(&clone.path.join(".git"));
 }
 
 #[test]
 #[ignore = "needs Subversion"]
 fn old_nodes_get_the_committed_line_endings() {
     let script = "cd boot; for n in kept changed; do echo 1 >$n; svn add $n; svn ps svn:eol-style CRLF $n; svn ps owner x $n; done; ci";
-    let server = Server::start();
+    let mut server = Server::start();
     let svn = Svn::new("default", script);
     succeeds(server.ecconfigd(&["import-svn", svn.path(), "default"], ""));
     let clone = server.git().clone_of("default");
     clone.write("default/a.conf", "no property\r\n");
     clone.write("kept", "2\r\n");
     clone.push_file("changed", "2\n");
-    svn.run(&format!(
-        "$ECCONFIGD --root {:?} export-svn default | svnadmin load -q $REPO; svn update -q",
-        server.root
-    ));
-    svn.assert_same_as(&server.repository("default"));
+    server.stop();
+    Export::of(&server, &[]).load(&svn);
+    svn.run("svn update -q");
+    svn.assert_same_as(&clone.path.join(".git"));
     assert_eq!(svn.run("svn pg svn:eol-style boot/kept; svn pg owner boot/changed"), "CRLF\nx\n");
 }
 
 #[test]
 fn subversion_metadata_cannot_go_live_and_is_not_exported_from_history() {
-    let server = Server::start();
+    let mut server = Server::start();
     let clone = server.git().clone_of("default");
     for path in ["default/policy/.svn/entries", ".SVN"] {
         clone.write(path, "10\n");
@@ -58,7 +117,8 @@ fn subversion_metadata_cannot_go_live_and_is_not_exported_from_history() {
         succeeds(clone.git(&["rm", path]));
     }
     clone.push_file("default/policy/rules.lua", "return {}\n");
-    let dump = succeeds(server.ecconfigd(&["export-svn", "default"], ""));
+    server.stop();
+    let dump = Export::of(&server, &[]).dump("default");
     assert!(dump.contains("policy/rules.lua") && !dump.to_lowercase().contains(".svn"), "{dump}");
 }
 
@@ -77,49 +137,53 @@ fn server_with_secrets() -> Server {
 
 #[test]
 fn export_with_secrets_is_refused_unless_they_are_decrypted_or_omitted() {
-    let server = server_with_secrets();
-    let export =
-        |options: &[&str]| server.ecconfigd(&[&["export-svn", "default"], options].concat(), "");
-    let refused = export(&[]);
-    assert!(refused.stdout.is_empty());
-    let printed = fails(refused);
+    let mut server = server_with_secrets();
+    server.stop();
+    let error = Export::refusal(&server, &[]);
     assert!(
-        printed.contains("  default/a.key\n") && printed.contains("  default/dkim/b.key\n"),
-        "{printed}"
+        error.contains("  default/a.key\n") && error.contains("  default/dkim/b.key\n"),
+        "{error}"
     );
-    // Subversion lacks no revision.
-    succeeds(export(&["--after", "4"]));
-
-    let omitted = text(&export(&["--secrets", "omit"]));
-    assert!(omitted.contains("omitted the secret default/dkim/b.key"), "{omitted}");
-    for absent in ["Node-path: boot/default/a.key.age", "version two", "Node-action: delete"] {
-        assert!(!omitted.contains(absent), "{absent}: {omitted}");
-    }
-
-    let changed = fails(export(&["--secrets", "decrypt"]));
-    let (_, record) = changed.trim_end().split_once("run `rm ").unwrap();
-    std::fs::remove_file(record.trim_end_matches('`')).unwrap();
-    let decrypted = succeeds(export(&["--secrets", "decrypt"]));
-    assert!(decrypted.contains("version two"), "{decrypted}");
-    assert!(!decrypted.contains("Node-path: boot/default/a.key.age"), "{decrypted}");
-    let plaintext = git2::Oid::hash_object(git2::ObjectType::Blob, b"version two\n").unwrap();
-    let repository = git2::Repository::open_bare(server.repository("default")).unwrap();
-    assert!(!repository.odb().unwrap().exists(plaintext));
-    assert!(files_containing(&server.root, "version two").is_empty());
-
-    // Subversion now has the plaintexts, and only an export that decrypts would delete them.
-    let clone = server.git().clone_of("default");
-    succeeds(clone.git(&["rm", "default/a.key.age", "default/dkim/b.key.age"]));
-    clone.push_file("notes.txt", "no secrets\n");
-    assert!(fails(export(&["--after", "4"])).contains("--secrets decrypt"));
-    assert!(fails(export(&["--after", "4", "--secrets", "omit"])).contains("were exported with"));
-    let deleted = succeeds(export(&["--after", "4", "--secrets", "decrypt"]));
-    assert!(deleted.contains("boot/default/a.key\nNode-action: delete"), "{deleted}");
 }
 
 #[test]
-fn secret_is_not_added_twice_after_its_first_key_is_destroyed() {
-    let server = Server::start();
+fn omitted_secrets_are_named() {
+    let mut server = server_with_secrets();
+    server.stop();
+    let export = Export::of(&server, &["--secrets", "omit"]);
+    for path in ["default/a.key", "default/dkim/b.key"] {
+        let warning = format!("omitted the secret {path}");
+        assert!(export.printed.contains(&warning), "{}", export.printed);
+    }
+    let dump = export.dump("default");
+    for absent in ["Node-path: boot/default/a.key.age", "version two", "Node-action: delete"] {
+        assert!(!dump.contains(absent), "{absent}: {dump}");
+    }
+}
+
+#[test]
+fn decrypted_secrets_are_only_in_the_dump() {
+    let mut server = server_with_secrets();
+    let clone = server.git().clone_of("default");
+    succeeds(clone.git(&["rm", "default/a.key.age", "default/dkim/b.key.age"]));
+    clone.push_file("notes.txt", "no secrets\n");
+    server.stop();
+    assert!(Export::refusal(&server, &[]).contains("--secrets decrypt"));
+
+    let dump = Export::of(&server, &["--secrets", "decrypt"]).dump("default");
+
+    assert!(dump.contains("version two"), "{dump}");
+    assert!(dump.contains("boot/default/a.key\nNode-action: delete"), "{dump}");
+    assert!(!dump.contains("Node-path: boot/default/a.key.age"), "{dump}");
+    let plaintext = git2::Oid::hash_object(git2::ObjectType::Blob, b"version two\n").unwrap();
+    let repository = git2::Repository::open_bare(server.state("undone-1/repo/default")).unwrap();
+    assert!(!repository.odb().unwrap().exists(plaintext));
+    assert!(files_containing(&server.root, "version two").is_empty());
+}
+
+#[test]
+fn secret_is_exported_after_its_first_key_is_destroyed() {
+    let mut server = Server::start();
     let clone = server.git().clone_of("default");
     let keys = "/subclusters/default/secret-keys";
     let old = create_key(server.curl(keys), None);
@@ -128,23 +192,22 @@ fn secret_is_not_added_twice_after_its_first_key_is_destroyed() {
     clone.push_file("a.key.age", encrypt(&new, "version two\n"));
     server.curl(&format!("{keys}/{old}")).method("DELETE");
     eventually("the key is erased", || private_key(&server.root, &old).is_none());
-    let export = ["export-svn", "default", "--after", "2", "--secrets", "decrypt"];
-    let dump = succeeds(server.ecconfigd(&export, ""));
-    assert!(dump.contains("boot/a.key\nNode-kind: file\nNode-action: change"), "{dump}");
+    server.stop();
+    let dump = Export::of(&server, &["--secrets", "decrypt"]).dump("default");
+    assert_eq!(dump.matches("boot/a.key\nNode-kind: file\nNode-action: add").count(), 1, "{dump}");
+    assert!(dump.contains("version two"), "{dump}");
 }
 
 #[test]
 #[ignore = "needs Subversion"]
 fn old_nodes_keep_a_file_that_has_become_a_secret() {
     for (action, expected) in [("decrypt", "version two\nother key\n"), ("omit", "version one\n")] {
-        let server = server_with_secrets();
-        let svn = Svn::new("default", "true");
-        let keys = svn.run(&format!(
-            "rm -r $REPO; svnadmin create $REPO
-            $ECCONFIGD --root {:?} export-svn default --secrets {action} 2>/dev/null | svnadmin load -q $REPO
-            svn export -q $URL/boot copy; find copy -name '*.key' | sort | xargs cat",
-            server.root
-        ));
+        let mut server = server_with_secrets();
+        server.stop();
+        let svn = Svn::new("default", "rm -r $REPO; svnadmin create $REPO");
+        Export::of(&server, &["--secrets", action]).load(&svn);
+        let keys =
+            svn.run("svn export -q $URL/boot copy; find copy -name '*.key' | sort | xargs cat");
         assert_eq!(keys, expected, "{action}");
     }
 }
@@ -152,11 +215,11 @@ fn old_nodes_keep_a_file_that_has_become_a_secret() {
 #[test]
 #[ignore = "needs Subversion"]
 fn imported_file_that_is_named_like_a_secret_is_exported_as_it_is() {
-    let server = Server::start();
+    let mut server = Server::start();
     let svn = Svn::new("default", "echo 1 >boot/own.age; svn add -q boot/own.age; ci");
     succeeds(server.ecconfigd(&["import-svn", svn.path(), "default"], ""));
     server.git().clone_of("default").push_file("own.age", "2\n");
-    let load =
-        format!("$ECCONFIGD --root {:?} export-svn default | svnadmin load -q $REPO", server.root);
-    assert_eq!(svn.run(&format!("{load}; svn update -q; cat boot/own.age")), "2\n");
+    server.stop();
+    Export::of(&server, &[]).load(&svn);
+    assert_eq!(svn.run("svn update -q; cat boot/own.age"), "2\n");
 }

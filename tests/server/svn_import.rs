@@ -5,6 +5,7 @@ use std::path::Path;
 use std::process::Output;
 
 use crate::fixture::{Options, Server, Svn, SvnDump, ecconfigd, fails, run_with_input, succeeds};
+use crate::svn_export::Export;
 
 const SECOND: &str = "echo '# 2' >boot/default/a.conf; ci Second";
 
@@ -185,7 +186,7 @@ fn migrated_site_gets_no_sample_files_in_global() {
 
 #[test]
 fn custom_live_directory_is_imported_and_exported() {
-    let server = Server::start();
+    let mut server = Server::start();
     let dump = SvnDump::new(&["trunk", "trunk/conf"]).add("trunk/conf/a", "", &[]);
     let error = fails(dump.import(&server, &["west"]));
     assert!(
@@ -194,13 +195,15 @@ fn custom_live_directory_is_imported_and_exported() {
             && error.contains("--live-dir DIR"),
         "{error}"
     );
-    for (name, live, file, exported) in
-        [("nested", "trunk/conf/", "a\n", "trunk/conf/b"), ("root", "/", "trunk/conf/a\n", "b")]
-    {
+    for (name, live, file) in [("nested", "trunk/conf/", "a\n"), ("root", "/", "trunk/conf/a\n")] {
         succeeds(dump.import(&server, &["--live-dir", live, name]));
         assert_eq!(server.bare(name, &["ls-tree", "-r", "--name-only", "boot"]), file);
         server.git().clone_of(name).push_file("b", "");
-        let dump = succeeds(server.ecconfigd(&["export-svn", name], ""));
+    }
+    server.stop();
+    let export = Export::of(&server, &[]);
+    for (name, exported) in [("nested", "trunk/conf/b"), ("root", "b")] {
+        let dump = export.dump(name);
         assert!(dump.contains(&format!("Node-path: {exported}\n")), "{dump}");
     }
 }

@@ -8,10 +8,9 @@ use ecconfigd_base::help::examples;
 use ecconfigd_base::print::OutputFormat;
 use ecconfigd_base::time::parse_lifetime;
 use ecconfigd_eccfg::{AccountCommand, PasswordOptions, TokensCommand};
-use ecconfigd_repository::SubclusterName;
 use ecconfigd_validation::ReportFormat;
 
-use super::subversion::{self, ImportOptions, SecretsAction, TakeoverOptions};
+use super::subversion::{ImportOptions, TakeoverOptions};
 
 /// A command that runs instead of the server.
 #[derive(Debug, Subcommand)]
@@ -190,24 +189,6 @@ pub(crate) enum HostCommand {
         "ecconfigd import-svn --verify west.dump.gz west",
     ]))]
     ImportSvn(ImportOptions),
-    /// Export new revisions as a Subversion dump.
-    ///
-    /// Prints the revisions since the import. Load them with `svnadmin load`, so that the old server can keep serving
-    /// nodes that have not migrated yet.
-    ///
-    /// The dump ends with the last revision whose rollout is complete.
-    #[command(after_help = examples(&["ecconfigd export-svn default | svnadmin load /srv/svn/default"]))]
-    ExportSvn {
-        /// The latest revision that Subversion already has [default: the last imported revision].
-        #[arg(long, value_name = "REVISION")]
-        after: Option<u64>,
-        /// What to do with secrets [default: fail if there are any].
-        #[arg(long, value_name = "ACTION", value_enum)]
-        secrets: Option<SecretsAction>,
-        /// The subcluster to export.
-        #[arg(value_parser = subversion::subcluster_name)]
-        name: SubclusterName,
-    },
     /// Replace the original ecconfigd on this host.
     ///
     /// Migrates history, accounts, permissions and the certificate. Creates a backup first, and stops the original
@@ -297,7 +278,6 @@ impl HostCommand {
                 | Self::Check { .. }
                 | Self::Recover { .. }
                 | Self::RestoreSettings { .. }
-                | Self::ExportSvn { .. }
                 | Self::Backup { .. }
                 | Self::Verify { target: None, .. }
         )

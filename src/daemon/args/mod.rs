@@ -28,9 +28,6 @@ pub(crate) use self::subversion::{
 /// The default port, which the original server also uses.
 pub(crate) const PORT: u16 = 2027;
 
-/// The command without `--format json`: it prints a dump.
-const WITHOUT_JSON: [&str; 1] = ["export-svn"];
-
 /// Run or administer the Momentum configuration server.
 ///
 /// Stores a mail cluster's configuration in git repositories and serves them over TLS. Without a command, runs the
@@ -41,7 +38,7 @@ const WITHOUT_JSON: [&str; 1] = ["export-svn"];
 #[derive(Debug, Parser)]
 #[command(name = "ecconfigd", version = ecconfigd_base::version::full(), args_override_self = true)]
 #[command(after_help = after_help())]
-#[command(mut_subcommands = |command| json::with_format_option(commands::with_own_examples(command), &WITHOUT_JSON))]
+#[command(mut_subcommands = |command| json::with_format_option(commands::with_own_examples(command), &[]))]
 pub(crate) struct Args {
     /// Log verbosity from 0 to 7: 3 errors, 4 warnings, 5 notices such as commits, 6 requests, 7 debug output.
     #[arg(long, global = true, help_heading = COMMON_OPTIONS, value_name = "LEVEL", default_value_t = 4,

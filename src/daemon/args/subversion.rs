@@ -89,7 +89,7 @@ fn live_directory(text: &str) -> Result<(String, LiveDirectory), &'static str> {
     Ok((name.to_owned(), directory.parse()?))
 }
 
-pub fn subcluster_name(text: &str) -> Result<SubclusterName, &'static str> {
+fn subcluster_name(text: &str) -> Result<SubclusterName, &'static str> {
     SubclusterName::new(text)
         .ok_or("expected a lowercase letter followed by up to 63 lowercase letters, digits, - or _")
 }

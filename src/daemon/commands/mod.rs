@@ -4,7 +4,6 @@ mod audit;
 mod backup;
 mod check;
 mod credentials;
-mod export_svn;
 mod import_svn;
 mod local_server;
 mod members;
@@ -82,9 +81,6 @@ pub(super) fn run(
             printer.set_result(restore_settings::run(args, *revision)?)
         }
         HostCommand::ImportSvn(options) => printer.set_result(import_svn::import(args, options)?),
-        HostCommand::ExportSvn { after, secrets, name } => {
-            export_svn::run(args, name, *after, *secrets)?
-        }
         HostCommand::Takeover(options) => printer.set_result(takeover::run(args, options)?),
         HostCommand::Token { command: Some(command), .. } => {
             command.clone().run(&mut HostService { args }, is_quiet, printer)?

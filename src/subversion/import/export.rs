@@ -28,8 +28,8 @@ pub struct SvnExport {
     imported_tree: Option<Oid>,
     /// The stable revisions since the import, oldest first.
     revisions: Vec<ExportedRevision>,
-    /// The last revision that Subversion has.
-    after: u64,
+    /// The last imported revision.
+    imported_revision: u64,
     /// The revisions that are left out, because they follow the stable one.
     unstable: RangeInclusive<u64>,
     /// The secrets that the exported revisions have and that the dump lacks.
@@ -44,15 +44,14 @@ struct ExportedRevision {
 }
 
 impl SvnExport {
-    /// Selects the revisions that follow `after` (default: the last imported one), up to the commit `stable` (default:
-    /// the newest one). Selects none if `stable` is not among the commits since the import.
+    /// Selects the revisions since the import, up to the commit `stable` (default: the newest one). Selects none if
+    /// `stable` is not among them.
     ///
     /// # Errors
     /// [`Error::Rejected`] if loading the dump into the old repository would not preserve the revision numbers, and
     /// [`Error::HasSecrets`] or [`Error::Undecryptable`] if its nodes would lose a file.
     pub fn prepare(
         repository: &Path,
-        after: Option<u64>,
         stable: Option<Oid>,
         secrets: SecretHandling<'_>,
     ) -> Result<Self, Error> {
@@ -60,43 +59,32 @@ impl SvnExport {
         // Plaintexts must not reach the repository on disk.
         repository.odb()?.add_new_mempack_backend(i32::MAX)?;
         let tag = ImportTag::read(&repository)?;
-        let first = tag.as_ref().map_or(0, |tag| tag.revision);
+        let imported_revision = tag.as_ref().map_or(0, |tag| tag.revision);
         let imported = tag.as_ref().map(|tag| tag.commit);
         let commits = commits_since(&repository, imported)?;
-        let after = after.unwrap_or(first);
-        let newest = first + commits.len() as u64;
-        if !(first..=newest).contains(&after) {
-            return Err(Error::Rejected(
-                format!(
-                    "cannot export after revision {after}: the Subversion repository must be at a \
-                     revision from {first} to {newest}"
-                )
-                .into(),
-            ));
-        }
+        let newest = imported_revision + commits.len() as u64;
         let last = stable.map_or(newest, |stable| {
             let position = commits.iter().position(|commit| *commit == stable);
-            first + position.map_or(0, |index| index as u64 + 1)
+            imported_revision + position.map_or(0, |index| index as u64 + 1)
         });
-        let unstable = last.max(after) + 1..=newest;
+        let unstable = last + 1..=newest;
         let tree_of = |commit| repository.find_commit(commit).map(|commit| commit.tree_id());
         let imported_tree = imported.map(tree_of).transpose()?;
 
         let mut filter = SecretFilter::new(&repository, secrets);
         let mut revisions: Vec<ExportedRevision> = Vec::new();
         let mut omitted = BTreeSet::new();
-        for (number, commit) in (first + 1..).zip(commits) {
+        for (number, commit) in (imported_revision + 1..).zip(commits) {
             let previous = revisions.last().map(|previous| previous.tree).or(imported_tree);
             let tree = tree_of(commit)?;
             let filtered = filter.apply(tree, previous)?;
             revisions.push(ExportedRevision { number, commit, tree: filtered.tree });
             let is_relevant = match secrets {
-                // How to remove a secret from Subversion depends on how it got there. Unstable revisions count, so that
-                // the administrator is asked to choose however far the rollout has come.
-                SecretHandling::Refuse => number >= after && after < newest,
-                SecretHandling::Omit => number > after && number <= last,
+                // Unstable revisions count, so that the administrator is asked to choose however far the rollout has come.
+                SecretHandling::Refuse => true,
+                SecretHandling::Omit => number <= last,
                 // The key of an older revision may have been destroyed, and nodes need only the last one.
-                SecretHandling::Decrypt(_) => number > after && number == last,
+                SecretHandling::Decrypt(_) => number == last,
             };
             if is_relevant {
                 omitted.extend(filtered.omitted);
@@ -106,13 +94,21 @@ impl SvnExport {
         match secrets {
             SecretHandling::Refuse if !omitted.is_empty() => Err(Error::HasSecrets(omitted)),
             SecretHandling::Decrypt(_) if !omitted.is_empty() => Err(Error::Undecryptable(omitted)),
-            _ => Ok(Self { repository, tag, imported_tree, revisions, after, unstable, omitted }),
+            _ => Ok(Self {
+                repository,
+                tag,
+                imported_tree,
+                revisions,
+                imported_revision,
+                unstable,
+                omitted,
+            }),
         }
     }
 
     /// The numbers of the revisions in the dump.
     pub fn revisions(&self) -> RangeInclusive<u64> {
-        self.after + 1..=self.revisions.last().map_or(self.after, |newest| newest.number)
+        self.imported_revision + 1..=self.imported_revision + self.revisions.len() as u64
     }
 
     /// The numbers of the revisions that are left out, because they follow the stable one.
@@ -129,13 +125,11 @@ impl SvnExport {
     pub fn write(self, to: &mut dyn Write) -> Result<(), Error> {
         to.write_all(b"SVN-fs-dump-format-version: 3\n\n")?;
         let repository = &self.repository;
-        let (live, mut empty) =
+        let (live, empty) =
             self.tag.map(|tag| (tag.live, tag.empty_directories)).unwrap_or_default();
+        let mut writer = Writer { repository, live, empty, to };
         let mut previous = self.imported_tree;
         for ExportedRevision { number, commit, tree } in self.revisions {
-            // Earlier revisions are replayed to track which directories are still empty.
-            let to: &mut dyn Write = if number > self.after { to } else { &mut io::sink() };
-            let mut writer = Writer { repository, live: &live, empty: &mut empty, to };
             writer.revision_header(number, &repository.find_commit(commit)?)?;
             writer.change(
                 "",
@@ -167,9 +161,9 @@ fn commits_since(repository: &Repository, last: Option<Oid>) -> Result<Vec<Oid>,
 
 struct Writer<'a> {
     repository: &'a Repository,
-    live: &'a LiveDirectory,
+    live: LiveDirectory,
     /// The empty directories, which exist only in Subversion.
-    empty: &'a mut BTreeSet<String>,
+    empty: BTreeSet<String>,
     to: &'a mut dyn Write,
 }
 
@@ -256,7 +250,7 @@ impl Writer<'_> {
             if satisfies_same_styles(self.repository.find_blob(old.id)?.content(), &text) {
                 return Ok(self.content(b"", &text)?);
             }
-            // Old nodes would convert the line endings back and end up with different content from new nodes.
+            // A checkout would convert the line endings back, so nodes would not get the committed content.
             writeln!(self.to, "Prop-delta: true")?;
             return Ok(self.content(b"D 13\nsvn:eol-style\nPROPS-END\n", &text)?);
         }

@@ -18,7 +18,7 @@ pub enum SecretHandling<'k> {
     Refuse,
     /// Leave them out. A file that has become a secret keeps its last exported version.
     Omit,
-    /// Export their plaintexts, using these keys. An old version whose key has been destroyed becomes an empty file.
+    /// Export their plaintexts, using these keys. An old version whose key has been destroyed is left out.
     Decrypt(&'k [SecretKey]),
 }
 
@@ -90,11 +90,7 @@ impl<'a> SecretFilter<'a> {
                 continue;
             }
             omitted.insert(join(path, &String::from_utf8_lossy(plain_name)));
-            if matches!(self.handling, SecretHandling::Decrypt(_)) {
-                // An earlier export may have had the key. Whether Subversion has the file must not depend on that, or
-                // a later revision would add it twice.
-                filtered.insert(plain_name, repository.blob(b"")?, FileMode::Blob.into())?;
-            } else if let Some(kept) =
+            if let Some(kept) =
                 earlier(plain_name).filter(|kept| kept.kind() == Some(ObjectType::Blob))
             {
                 filtered.insert(plain_name, kept.id(), kept.filemode())?;

@@ -12,11 +12,11 @@ conf=/opt/msys/ecelerity/etc/conf
 blocks_run=()
 
 # Runs a section's blocks, each on the host that its first line names.
-section() { # TITLE [BLOCK-GLOB]
+section() { # TITLE
     local block host
     rm -rf "$blocks"
     read_blocks migration.md "$1"
-    for block in "$blocks"/${2:-*}; do
+    for block in "$blocks"/*; do
         host=$(sed -n '1s/^# on //p' "$block")
         # Only on the manager does the reader stay in the shell of the first block.
         [ "$host" != manager ] || sed -i "1c PATH=/usr/lib/ecconfigd:\$PATH" "$block"
@@ -48,8 +48,9 @@ old_commit() { # TEXT
 new_commit() { # HOST TEXT
     eccfg_at "$1" pull && write "$1" default/ecelerity.conf "$2" && eccfg_at "$1" commit --message "$2" default/ecelerity.conf
 }
-is_exportable() { # HOST REVISION
-    at "$1" in_host /usr/lib/ecconfigd/ecconfigd export-svn default | grep -ax "Revision-number: $2"
+# Without waves, `eccfg rollout status` shows the newest revision as stable before the nodes have confirmed it.
+is_stable() { # REVISION
+    at manager in_host grep -E "\"stable\":\{\"own\":\{[^}]*\"revision\":$1," /var/ecconfigd/repo/default/ecconfigd-orders.json
 }
 programs() {
     at manager original_files | grep -v -e /var/ecconfigd/ -e /opt/msys/ecelerity/etc/
@@ -72,7 +73,7 @@ done
 at manager old_mail_server --manager
 for host in mta1 mta2; do at "$host" old_mail_server; done
 write mta1 default/mine.txt unversioned
-for host in manager config2; do at "$host" copy_package "$(package)"; done
+at manager copy_package "$(package)"
 programs >"$WORK/programs"
 
 node_files() {
@@ -109,7 +110,7 @@ check_code 64 "an undo that would lose a revision is rejected" at manager in_hos
 check "a server starts on a node" at mta1 in_host systemctl start ecconfigd
 check_within 20 "that server responds" at mta1 responds
 at mta1 in_host install -o ecuser -m 600 /dev/null /var/ecconfigd/logins
-check_within 60 "the new revision becomes stable" is_exportable manager 6
+check_within 60 "the new revision becomes stable" is_stable 6
 section "Undo the migration"
 at manager in_host bash -c "cd; $(cat "$blocks/01")" || true
 check_output '^6$' "pasting the undo again loads nothing twice" at manager in_host svnlook youngest /var/ecconfigd/repo/default
@@ -119,18 +120,9 @@ check "the node has the new revision" has mta1 third
 check_equal "" "$(at mta1 old_svn status --quiet --ignore-externals "$conf")" "the node has no local changes"
 at manager host_reboot
 check_within 20 "a boot starts the original" at manager old_svn update "$conf"
-
-section "Migrate nodes gradually" '0[12]'
-check "the new host is a node of its own server" at config2 sh_in_host \
-    "echo '$old_secret' | /usr/lib/ecconfigd/ecconfigd passwd --force admin"
-check "the new host has a working copy" eccfg_at config2 bootstrap --singlenode
-check "the new host accepts a commit" new_commit config2 fourth
-check "its node confirms that commit" eccfg_at config2 pull
-check_within 60 "that commit becomes stable" is_exportable config2 7
-section "Migrate nodes gradually" 03
-check_output 'revision 7' "an old node gets it with svn update" at mta2 old_svn update "$conf"
-check "the old node has the file" has mta2 fourth
-check_output 'has moved' "the old server rejects commits" at mta2 old_svn mkdir --message No "$url/default/boot/no"
+check "the original accepts commits again" old_commit fourth
+check_output 'revision 7' "a node gets that commit with svn update" at mta2 old_svn update "$conf"
+check "that node has the file" has mta2 fourth
 
 check "the first node is up to date" at mta1 old_svn update "$conf"
 at mta1 sh_in_host "echo '# local' >>$conf/default/ecelerity.conf"
@@ -147,6 +139,7 @@ check "the package can be upgraded" at manager dpkg_install "$(package_of_versio
 at manager host_reboot
 check_within 20 "a boot opens the port of the new server" eccfg_at mta1 pull
 
+check "the package is installed on another host" at config2 dpkg_install "$(package)"
 section "Move a server to another host"
 check "the other host accepts a commit" new_commit mta1 fifth
 check_within 60 "the nodes receive that commit" has mta2 fifth

@@ -1,5 +1,6 @@
 //! `ecconfigd takeover`
 
+mod export;
 mod forward;
 mod plan;
 mod undo;

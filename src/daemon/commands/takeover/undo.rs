@@ -11,9 +11,8 @@ use ecconfigd_replication::{self as replication, Cut};
 use ecconfigd_subversion::import::{self, SvnExport};
 use ecconfigd_subversion::takeover::TakeoverRecord;
 
-use super::switch;
+use super::{export, switch};
 use crate::daemon::args::SecretsAction;
-use crate::daemon::commands::export_svn;
 use crate::daemon::failure::Failure;
 use crate::daemon::start::lock;
 
@@ -93,7 +92,7 @@ fn check_exportable(
 ) -> Result<(), Failure> {
     let _owner = act_as_service(layout)?;
     for subcluster in changed_subclusters(layout, record, options)? {
-        export_svn::prepare(layout, &subcluster, None, None, options.secrets)?;
+        export::prepare(layout, &subcluster, None, options.secrets)?;
     }
     Ok(())
 }
@@ -111,8 +110,8 @@ fn dumps_to_export(
     }
     let cut = Cut::of_stopped(layout).map_err(Failure::data)?;
     let prepare = |subcluster: String| {
-        let stable = export_svn::stable_commit(&cut, &subcluster)?;
-        let export = export_svn::prepare(layout, &subcluster, None, stable, options.secrets)?;
+        let stable = export::stable_commit(&cut, &subcluster)?;
+        let export = export::prepare(layout, &subcluster, stable, options.secrets)?;
         Ok(Dump { subcluster, export })
     };
     subclusters.into_iter().map(prepare).collect()
@@ -167,7 +166,7 @@ fn write_archive(
     let mut archive = tar::Builder::new(file);
     let owner = act_as_service(layout)?;
     for dump in dumps {
-        export_svn::report(layout, &dump.subcluster, &dump.export, secrets);
+        export::report(layout, &dump.subcluster, &dump.export, secrets);
         if !dump.export.revisions().is_empty() {
             add_dump(layout, dump, &mut archive)?;
         }
