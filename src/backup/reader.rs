@@ -7,7 +7,7 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use ecconfigd_base::message::Message;
-use ecconfigd_base::state_format::{NEWEST_FORMAT, OLDEST_FORMAT};
+use ecconfigd_base::state_format::{OLDEST_FORMAT, newest_format};
 use ecconfigd_repository::SubclusterName;
 use serde::de::DeserializeOwned;
 use tar::{Archive, Entries, EntryType};
@@ -33,7 +33,7 @@ fn check_format(header: &serde_json::Value) -> Result<(), Error> {
     if format < u64::from(OLDEST_FORMAT) {
         return Err(Error::Older { format });
     }
-    if format > u64::from(NEWEST_FORMAT) {
+    if format > u64::from(newest_format()) {
         return Err(Error::Newer { format, program });
     }
     Ok(())

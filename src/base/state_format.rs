@@ -4,6 +4,7 @@
 //! the cluster, not to the program, and the directory has a copy. Every program checks that copy before it writes, so
 //! that data in an unsupported format is never misread or overwritten.
 
+use std::env;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::PathBuf;
@@ -15,12 +16,13 @@ use crate::layout::Layout;
 use crate::message::{Message, ToMessage};
 
 /// The oldest format that this version reads and writes.
-pub const OLDEST_FORMAT: u32 = 13;
-/// The newest format that this version reads and writes. A new server starts with it.
+pub const OLDEST_FORMAT: u32 = 14;
+/// The newest format that this version reads and writes. Programs use [`newest_format`].
 pub const NEWEST_FORMAT: u32 = 14;
-/// The format of a state or a member that names none. Format 14 adds the number, the entry that raises it, the
-/// parents of admissions, and the incarnations of subclusters.
-pub const IMPLICIT_FORMAT: u32 = 13;
+
+/// An environment variable for tests. If it is set, the program acts as a later version with one more format, so that
+/// a single build can go through an upgrade.
+pub const NEXT_VERSION_VARIABLE: &str = "ECCONFIGD_TEST_NEXT_VERSION";
 
 /// Names that exist only once a server has run or a backup was restored. Both record the format first. Repositories,
 /// accounts and certificates are not listed, because an administrator or a takeover may supply them before the first
@@ -85,6 +87,11 @@ impl ToMessage for StateFormatError {
     }
 }
 
+/// The newest format that this process supports. A new server starts with it.
+pub fn newest_format() -> u32 {
+    if env::var_os(NEXT_VERSION_VARIABLE).is_some() { NEWEST_FORMAT + 1 } else { NEWEST_FORMAT }
+}
+
 /// Checks that the state directory has a supported format, or that no server has used it yet. Writes nothing.
 ///
 /// # Errors
@@ -101,9 +108,9 @@ pub fn check(layout: &Layout) -> Result<(), StateFormatError> {
         return Ok(());
     }
     match read(layout) {
-        Ok(OLDEST_FORMAT..=NEWEST_FORMAT) => Ok(()),
-        Ok(format) if format > NEWEST_FORMAT => Err(StateFormatError::Newer { state, format }),
-        Ok(_) => Err(StateFormatError::Older { state }),
+        Ok(format) if format < OLDEST_FORMAT => Err(StateFormatError::Older { state }),
+        Ok(format) if format > newest_format() => Err(StateFormatError::Newer { state, format }),
+        Ok(_) => Ok(()),
         Err(source) => Err(StateFormatError::Unreadable { file, source }),
     }
 }
@@ -115,7 +122,7 @@ fn read(layout: &Layout) -> io::Result<u32> {
 
 /// The format of a directory that has passed [`check`]. It is the newest if no server has used the directory yet.
 pub fn current(layout: &Layout) -> io::Result<u32> {
-    Ok(files::if_present(read(layout))?.unwrap_or(NEWEST_FORMAT))
+    Ok(files::if_present(read(layout))?.unwrap_or_else(newest_format))
 }
 
 /// Durably records a format in a directory that has passed [`check`]. The caller must hold the server's lock.
@@ -131,7 +138,7 @@ pub fn record(layout: &Layout, format: u32) -> io::Result<()> {
 /// unreadable as an unknown command, so this version never stores, acknowledges or applies it.
 pub fn deserialize_known<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u32, D::Error> {
     let format = u32::deserialize(deserializer)?;
-    if format > NEWEST_FORMAT {
+    if format > newest_format() {
         return Err(de::Error::custom(format!("format {format} needs a newer ecconfigd")));
     }
     Ok(format)

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use ecconfigd_api::{CertificateDates, Impairment, MemberRole, MemberStatus, SelfReportedStatus};
 use ecconfigd_base::metrics::METRICS;
-use ecconfigd_base::state_format::NEWEST_FORMAT;
+use ecconfigd_base::state_format::newest_format;
 use ecconfigd_base::time::unix_now;
 use ecconfigd_state::ClusterTime;
 use ecconfigd_tls::{Pair, renewal_time};
@@ -111,7 +111,7 @@ impl Member {
         let metrics = self.raft.metrics().borrow_watched().clone();
         let public = SelfReportedStatus {
             version: ecconfigd_base::version::full().into(),
-            newest_format: Some(NEWEST_FORMAT),
+            newest_format: newest_format(),
             log: metrics.last_log_index.unwrap_or_default(),
             applied: self.applied_index(),
             time: unix_now(),

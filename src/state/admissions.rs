@@ -7,9 +7,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Credential, State, StateTable};
 
-/// The first format with [`Admission::parent`] and [`Admission::admitted_by`].
-const PARENT_FORMAT: u32 = 14;
-
 /// The admitted servers, by host name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Admissions(pub(crate) StateTable<Admission>);
@@ -33,7 +30,7 @@ pub struct Admission {
 pub(crate) fn admit_member(state: &mut State, name: &str, key: &str, sender: &Credential) {
     state.admissions.admit(name.to_owned(), key.to_owned());
     let is_unused = state.admissions.0.get(name).is_some_and(|admission| admission.id.is_none());
-    if is_unused && state.format() >= PARENT_FORMAT {
+    if is_unused {
         let admission = Admission {
             key: key.to_owned(),
             id: None,
@@ -170,7 +167,6 @@ mod tests {
     #[test]
     fn unused_admission_ends_with_its_account() {
         let mut state = with_accounts(&["postmaster", "netops", "delivery"]);
-        state.raise_format(PARENT_FORMAT);
         for (name, account) in
             [("m1", "netops"), ("m2", "netops"), ("m3", "postmaster"), ("m4", "delivery")]
         {

@@ -431,11 +431,10 @@ mod tests {
 
     #[test]
     fn move_for_a_deleted_subcluster_does_not_apply_to_its_successor() {
-        let tag = |format, incarnation| {
+        let tag = |incarnation| {
             let transaction = RefTransaction { incarnation, ..update("refs/tags/keep", 0, 1) };
             let mut state = two_subclusters();
             for step in [
-                Command::RaiseFormat { format },
                 Command::DeleteSubcluster { subcluster: "west".into(), is_retained: true },
                 command([("west", Operation::Create(update(BOOT, 0, 2)))]),
             ] {
@@ -443,9 +442,8 @@ mod tests {
             }
             apply_command(&state, 3, &command([("west", Operation::Move(transaction))])).1
         };
-        assert_eq!(tag(14, 0), Outcome::Rejected(Rejection::StaleSubcluster("west".into())));
-        assert_eq!(tag(14, 1), Outcome::Applied);
-        assert_eq!(tag(13, 0), Outcome::Applied);
+        assert_eq!(tag(0), Outcome::Rejected(Rejection::StaleSubcluster("west".into())));
+        assert_eq!(tag(1), Outcome::Applied);
     }
 
     #[test]

@@ -11,8 +11,6 @@ use crate::{Authority, Credential, Operation, State, StateTable, SubclusterChang
 pub const MAX_COMMITTED_CHANGES: usize = 5_000;
 /// Eviction scans the whole table, so it runs only once in this many changes.
 const EVICTION_INTERVAL: u64 = 250;
-/// The first format that records when a change was committed.
-const TIME_FORMAT: u32 = 14;
 
 /// Commits to a subcluster, to `global` or to both, which were submitted together.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,8 +41,7 @@ pub enum ChangeStatus {
         /// Orders the changes of all subclusters.
         number: u64,
         /// When `boot` moved, in Unix seconds.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        time: Option<i64>,
+        time: i64,
     },
 }
 
@@ -163,7 +160,6 @@ pub(crate) fn record_commit(
     }
     parts.sort_by_key(|part| part.subcluster == GLOBAL);
     let number = state.next_change_number();
-    let time = (state.format() >= TIME_FORMAT).then_some(time);
     let (author, credential) = match waited {
         Some(change) => (change.author, change.credential),
         None => (sender.who.clone(), sender.credential.clone()),
@@ -215,7 +211,7 @@ mod tests {
             author: "postmaster".into(),
             credential: Credential::Host,
             options: ChangeOptions { now: true, ..ChangeOptions::default() },
-            status: ChangeStatus::Committed { number, time: None },
+            status: ChangeStatus::Committed { number, time: 0 },
         };
         changes.committed.insert(format!("default/{}", id(commit)), change);
     }

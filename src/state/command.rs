@@ -4,15 +4,15 @@ use std::sync::Arc;
 
 use ecconfigd_accounts::{AccountChange, AccountEdit};
 use ecconfigd_base::message::{Message, ToMessage};
-use ecconfigd_base::state_format::{self, IMPLICIT_FORMAT};
+use ecconfigd_base::state_format::{self, OLDEST_FORMAT};
 use ecconfigd_fleet::rollout::{ChangeOptions, TrafficSeries};
 use ecconfigd_git::refs::RefNameConflict;
 use serde::{Deserialize, Serialize};
 
 use crate::waiting::{MAX_CONTRIBUTIONS, MAX_RETAINED, MAX_WAITING};
 use crate::{
-    ApiTokenChange, ChangeTransition, JoinTokenChange, NodeKeyChange, NodeKeyRejection, Operation,
-    Origin, OutboxChange, Overrides, Refs, SubclusterChange,
+    ApiTokenChange, ChangeTransition, JoinTokenChange, NodeKeyChange, NodeKeyRejection,
+    OutboxChange, Overrides, Refs, SubclusterChange,
 };
 
 /// A change that every member applies.
@@ -118,19 +118,9 @@ impl Command {
             | Self::Expire { .. }
             | Self::AdmitMember { .. }
             | Self::RemoveMember { .. }
-            | Self::AnnounceMember { .. } => IMPLICIT_FORMAT,
+            | Self::AnnounceMember { .. } => OLDEST_FORMAT,
             Self::RaiseFormat { format } => *format,
         }
-    }
-
-    /// The subclusters that this command creates, other than by undeleting them.
-    pub fn new_subclusters(&self) -> impl Iterator<Item = &str> {
-        self.subcluster_changes().iter().filter_map(|change| match &change.change {
-            Operation::Create(creation) if creation.origin != Some(Origin::Undeleted) => {
-                Some(change.subcluster.as_str())
-            }
-            _ => None,
-        })
     }
 
     /// The changes of a [`Command::ChangeSubclusters`]; empty for other commands.

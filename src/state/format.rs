@@ -19,7 +19,7 @@ pub fn next_format(current: u32, members: &[FormatSupport]) -> Option<u32> {
     let mut supported = Vec::new();
     for member in members {
         let healthy = member.status.as_ref().filter(|status| status.impairment.is_none())?;
-        supported.push(healthy.supported_format());
+        supported.push(healthy.newest_format);
     }
     supported.into_iter().min().filter(|common| *common > current)
 }
@@ -30,7 +30,7 @@ pub fn format_rejection(required: u32, members: &[FormatSupport]) -> Message {
     for FormatSupport { name, status } in members {
         let obstacle = match status {
             None => format!("{name} is unreachable"),
-            Some(status) if status.supported_format() < required => {
+            Some(status) if status.newest_format < required => {
                 format!("{name} runs ecconfigd {} and must be upgraded", status.version)
             }
             Some(status) if status.impairment.is_some() => format!("{name} is unhealthy"),
@@ -53,23 +53,23 @@ mod tests {
     fn supporting(format: u32) -> SelfReportedStatus {
         SelfReportedStatus {
             version: "1.0.0".into(),
-            newest_format: Some(format),
+            newest_format: format,
             ..SelfReportedStatus::default()
         }
     }
 
-    /// A member that supports format 16, and a second one with this status.
+    /// A member that supports format 17, and a second one with this status.
     fn members(status: Option<SelfReportedStatus>) -> [FormatSupport; 2] {
         [
-            FormatSupport { name: "m0".into(), status: Some(supporting(16)) },
+            FormatSupport { name: "m0".into(), status: Some(supporting(17)) },
             FormatSupport { name: "m1".into(), status },
         ]
     }
 
     #[test]
     fn format_rises_to_the_newest_that_all_members_support() {
-        for (supported, expected) in [(13, None), (14, None), (15, Some(15)), (17, Some(16))] {
-            assert_eq!(next_format(14, &members(Some(supporting(supported)))), expected);
+        for (supported, expected) in [(14, None), (15, None), (16, Some(16)), (18, Some(17))] {
+            assert_eq!(next_format(15, &members(Some(supporting(supported)))), expected);
         }
         assert_eq!(next_format(14, &[]), None);
     }
@@ -80,14 +80,13 @@ mod tests {
         let impairment = Some(Impairment::Stuck);
         for (status, reason) in [
             (None, "m1 is unreachable"),
-            (Some(SelfReportedStatus { impairment, ..supporting(14) }), "m1 is unhealthy"),
-            (Some(SelfReportedStatus { witness: true, ..supporting(13) }), outdated),
-            (Some(SelfReportedStatus { read_replica: true, ..supporting(13) }), outdated),
-            (Some(SelfReportedStatus { newest_format: None, ..supporting(14) }), outdated),
+            (Some(SelfReportedStatus { impairment, ..supporting(15) }), "m1 is unhealthy"),
+            (Some(SelfReportedStatus { witness: true, ..supporting(14) }), outdated),
+            (Some(SelfReportedStatus { read_replica: true, ..supporting(14) }), outdated),
         ] {
             let members = members(status);
-            assert_eq!(next_format(13, &members), None, "{reason}");
-            let text = format_rejection(14, &members).to_string();
+            assert_eq!(next_format(14, &members), None, "{reason}");
+            let text = format_rejection(15, &members).to_string();
             assert!(text.contains(reason) && !text.contains("m0"), "{text}");
         }
     }

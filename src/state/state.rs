@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use ecconfigd_accounts::StoredAccount;
-use ecconfigd_base::state_format::IMPLICIT_FORMAT;
+use ecconfigd_base::state_format::OLDEST_FORMAT;
 use ecconfigd_git::protocol::Id;
 use serde::{Deserialize, Serialize};
 
@@ -86,9 +86,6 @@ pub struct SubclusterState {
 }
 
 impl State {
-    /// The first format with [`Self::incarnation`].
-    pub const INCARNATION_FORMAT: u32 = 14;
-
     /// The on-disk name of the table of subclusters.
     pub const SUBCLUSTERS: &str = "subclusters";
     /// The on-disk name of the accounts table.
@@ -185,15 +182,13 @@ impl State {
 
     /// The cluster's format. See [`ecconfigd_base::state_format`].
     pub fn format(&self) -> u32 {
-        let Some(&format) = self.generations.get(FORMAT) else { return IMPLICIT_FORMAT };
+        let Some(&format) = self.generations.get(FORMAT) else { return OLDEST_FORMAT };
         u32::try_from(format).unwrap_or(u32::MAX)
     }
 
     /// Raises [`Self::format`], and never lowers it.
     pub fn raise_format(&mut self, format: u32) {
-        if format > self.format() {
-            self.generations.insert(FORMAT.to_owned(), format.into());
-        }
+        self.generations.insert(FORMAT.to_owned(), format.max(self.format()).into());
     }
 
     /// Increases whenever the rules in `global` may have changed.
@@ -219,7 +214,7 @@ impl State {
     }
 
     pub(crate) fn end_incarnation(&mut self, subcluster: &str) {
-        if self.has_subcluster(subcluster) && self.format() >= Self::INCARNATION_FORMAT {
+        if self.has_subcluster(subcluster) {
             self.increment(&format!("{DELETIONS}/{subcluster}"));
         }
     }

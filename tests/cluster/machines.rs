@@ -6,6 +6,7 @@ use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use ecconfigd_base::state_format::NEXT_VERSION_VARIABLE;
 use ecconfigd_tls as tls;
 use serde_json::Value;
 
@@ -251,9 +252,15 @@ impl Machines {
         self.all[number].start(arguments, &[]);
     }
 
-    /// Starts a stopped server that does not raise the cluster's format.
-    pub fn start_with_format_held(&mut self, number: usize) {
-        self.all[number].start(&[], &[timeout("FORMAT_INTERVAL", Duration::from_secs(3600))]);
+    /// Starts a stopped server as a later version, which supports one more format.
+    pub fn start_upgraded(&mut self, number: usize, arguments: &[&str]) {
+        self.all[number].start(arguments, &[next_version()]);
+    }
+
+    /// Like [`Self::start_upgraded`], but the server does not raise the cluster's format.
+    pub fn start_upgraded_with_format_held(&mut self, number: usize) {
+        let interval = timeout("FORMAT_INTERVAL", Duration::from_secs(3600));
+        self.all[number].start(&[], &[next_version(), interval]);
     }
 
     /// Starts a stopped server whose system clock is ahead by this many seconds. Requires libfaketime.
@@ -342,6 +349,10 @@ pub fn column<'a>(table: &'a str, name: &str) -> Vec<&'a str> {
     let mut rows = table.lines().take_while(|line| !line.is_empty()).map(str::split_whitespace);
     let index = rows.next().and_then(|mut header| header.position(|cell| cell == name));
     rows.filter_map(|mut row| row.nth(index?)).collect()
+}
+
+fn next_version() -> (String, String) {
+    (NEXT_VERSION_VARIABLE.into(), "1".into())
 }
 
 fn options(port: u16, base: fn() -> Options) -> Options {

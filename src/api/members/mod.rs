@@ -4,7 +4,6 @@ mod certificate;
 
 use std::fmt;
 
-use ecconfigd_base::state_format::IMPLICIT_FORMAT;
 use ecconfigd_base::time::duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -29,8 +28,7 @@ pub struct MemberList {
     /// Servers that have been admitted but have not joined.
     pub admitted: Vec<Admitted>,
     /// The cluster format, which every member must support.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub format: Option<u32>,
+    pub format: u32,
 }
 
 /// Clocks that differ by more than this many seconds are reported, and do not confirm each other.
@@ -85,8 +83,7 @@ pub struct SelfReportedStatus {
     /// The ecconfigd version, such as `1.0.0+7db2718`.
     pub version: String,
     /// The newest cluster format that this version supports.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub newest_format: Option<u32>,
+    pub newest_format: u32,
     /// The index of the last log entry.
     pub log: u64,
     /// The index of the last applied entry.
@@ -102,13 +99,6 @@ pub struct SelfReportedStatus {
     /// Why the member cannot serve clients normally.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub impairment: Option<Impairment>,
-}
-
-impl SelfReportedStatus {
-    /// The newest format that the member supports, even if it does not report one.
-    pub fn supported_format(&self) -> u32 {
-        self.newest_format.unwrap_or(IMPLICIT_FORMAT)
-    }
 }
 
 impl MemberStatus {
@@ -175,11 +165,11 @@ impl MemberStatus {
 impl MemberList {
     /// The cluster's format, and the members that are too old for it or keep it from being raised.
     fn formats(&self) -> Vec<String> {
-        let Some(format) = self.format else { return Vec::new() };
+        let format = self.format;
         let supported = self
             .members
             .iter()
-            .filter_map(|member| Some((&member.name, member.own.as_ref()?.supported_format())));
+            .filter_map(|member| Some((&member.name, member.own.as_ref()?.newest_format)));
         let newest = supported.clone().map(|(_, own)| own).max().unwrap_or(format);
         let mut lines = vec![format!("The cluster format is {format}.")];
         for (name, own) in supported {
@@ -377,7 +367,7 @@ mod tests {
         let own = version.map(|version| SelfReportedStatus {
             time: 0,
             version: version.into(),
-            newest_format: None,
+            newest_format: 14,
             log: 41,
             applied: 41,
             witness: false,
@@ -421,8 +411,9 @@ mod tests {
             "m3: to revoke its admission, run `ecconfigd members remove m3`",
             "m0: ecconfigd 1.1.0",
             "m2: ecconfigd 1.0.0",
+            "The cluster format is 14.",
         ];
-        assert_eq!(MemberList { members, admitted, format: None }.to_string(), expected.join("\n"));
+        assert_eq!(MemberList { members, admitted, format: 14 }.to_string(), expected.join("\n"));
     }
 
     #[test]
@@ -449,14 +440,13 @@ mod tests {
     #[test]
     fn table_names_the_members_to_upgrade() {
         for (format, advice) in [
-            (13, "m1: needs an upgrade for format 14"),
-            (14, "m1: too old to receive changes; upgrade ecconfigd there"),
+            (14, "m1: needs an upgrade for format 15"),
+            (15, "m1: too old to receive changes; upgrade ecconfigd there"),
         ] {
             let mut upgraded = member("m0", MemberRole::Leader, Some("1.1.0"));
-            upgraded.own.as_mut().unwrap().newest_format = Some(14);
+            upgraded.own.as_mut().unwrap().newest_format = 15;
             let members = vec![upgraded, member("m1", MemberRole::Follower, Some("1.0.0"))];
-            let table =
-                MemberList { members, admitted: Vec::new(), format: Some(format) }.to_string();
+            let table = MemberList { members, admitted: Vec::new(), format }.to_string();
             let expected = format!("The cluster format is {format}.\n{advice}");
             assert!(table.ends_with(&expected), "{table}");
         }

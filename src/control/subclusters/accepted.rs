@@ -43,5 +43,5 @@ fn accepted(subcluster: &Subcluster, record: &Change) -> Option<AcceptedCommits>
     // A pushed merge can take the revision number away from the commit that the change was based on.
     let base = subcluster.revision_of(part.parent).filter(|base| *base < last);
     let revisions = base.map_or(1, |base| last - base);
-    Some(AcceptedCommits { number, commit: part.commit, revisions, time: time? })
+    Some(AcceptedCommits { number, commit: part.commit, revisions, time })
 }

@@ -26,11 +26,14 @@ pub(crate) fn members(
     printer: &mut Printer,
 ) -> Result<ExitCode, Failure> {
     let layout = args.layout();
+    let cluster_format = state_format::current(&layout).map_err(Failure::system)?;
     let is_standalone = !layout.introduction().exists();
     if is_standalone {
         match format {
             OutputFormat::Text => print::line("This server is standalone."),
-            OutputFormat::Json => printer.print_json(&MemberList::default()),
+            OutputFormat::Json => {
+                printer.print_json(&MemberList { format: cluster_format, ..MemberList::default() })
+            }
         }
         return Ok(ExitCode::SUCCESS);
     }
@@ -50,7 +53,7 @@ pub(crate) fn members(
     }
     let admitted = client(args).admitted()?;
     let all_healthy = members.iter().all(|member| member.problem().is_none());
-    let list = MemberList { members, admitted, format: state_format::current(&layout).ok() };
+    let list = MemberList { members, admitted, format: cluster_format };
     match format {
         OutputFormat::Json => printer.print_json(&list),
         OutputFormat::Text => print::line(list),

@@ -7,15 +7,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ecconfigd_base::state_format::NEWEST_FORMAT;
+use ecconfigd_base::state_format::newest_format;
 use ecconfigd_base::tunable::Tunable;
-use ecconfigd_state::{Command, FormatSupport, State, format_rejection, next_format};
+use ecconfigd_state::{Command, FormatSupport, format_rejection, next_format};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use crate::health::voters::request_status;
 use crate::member::Member;
-use crate::proposal::submit::{SendState, append, new_proposal, no_quorum};
+use crate::proposal::submit::{append, new_proposal};
 use crate::{Error, Submission};
 
 static INTERVAL: Tunable = Tunable::new("FORMAT_INTERVAL", Duration::from_secs(1));
@@ -23,7 +23,7 @@ static INTERVAL: Tunable = Tunable::new("FORMAT_INTERVAL", Duration::from_secs(1
 /// Ends when the cluster has the newest format that this version supports.
 pub(crate) async fn raise_loop(local: Arc<Member>) {
     let mut known = local.machine.state.current().format();
-    while known < NEWEST_FORMAT {
+    while known < newest_format() {
         sleep(INTERVAL.get()).await;
         if local.is_leader()
             && let Err(error) = raise_if_supported(&local).await
@@ -52,31 +52,11 @@ async fn raise_if_supported(local: &Member) -> Result<(), Error> {
 /// Fails unless the cluster has the format for this command. The submitting member checks, because an older leader
 /// would drop the fields that it does not know. Its format may be stale, which is safe because the format never falls.
 pub(crate) async fn require(local: &Member, command: &Command) -> Result<(), Error> {
-    let mut format = command.required_format();
-    // Without incarnations, a member that has missed a deletion takes the new subcluster for the deleted one.
-    if local.machine.state.current().format() < State::INCARNATION_FORMAT
-        && reuses_name(local, command).await?
-    {
-        format = format.max(State::INCARNATION_FORMAT);
-    }
+    let format = command.required_format();
     if format <= local.machine.state.current().format() {
         return Ok(());
     }
     Err(Error::RejectedMembership(format_rejection(format, &poll(local).await)))
-}
-
-/// Whether the command may give a new subcluster the name of a deleted one.
-async fn reuses_name(local: &Member, command: &Command) -> Result<bool, Error> {
-    if local.is_standalone() || command.new_subclusters().next().is_none() {
-        return Ok(false);
-    }
-    // This member may have missed the deletion itself.
-    local.catch_up().await.map_err(|_| no_quorum(local, SendState::NotSent))?;
-    let state = local.machine.state.current();
-    // A subcluster that exists now may be deleted before the command is applied.
-    Ok(command
-        .new_subclusters()
-        .any(|name| state.deleted.get(name).is_some() || state.has_subcluster(name)))
 }
 
 /// Requests the status of every member. An earlier response would not do, because of downgrades.
@@ -110,9 +90,9 @@ mod tests {
         let submit = |format| {
             server.log.submit_blocking(Submission::by_server(), Command::RaiseFormat { format })
         };
-        let error = submit(NEWEST_FORMAT + 1).unwrap_err().to_string();
+        let error = submit(newest_format() + 1).unwrap_err().to_string();
         assert!(error.contains("m0 runs ecconfigd"), "{error}");
-        submit(NEWEST_FORMAT).unwrap();
-        assert_eq!(server.log.state().format(), NEWEST_FORMAT);
+        submit(newest_format()).unwrap();
+        assert_eq!(server.log.state().format(), newest_format());
     }
 }

@@ -68,7 +68,7 @@ impl ReadReplicaTracker {
 /// A member that is too old for the cluster's `format` stops at the entry that raised it. In a quiet cluster it would
 /// count as caught up, and get a vote although it can acknowledge nothing.
 fn must_not_vote(status: &SelfReportedStatus, format: u32) -> bool {
-    status.read_replica || status.supported_format() < format
+    status.read_replica || status.newest_format < format
 }
 
 #[cfg(test)]
@@ -77,8 +77,7 @@ mod tests {
 
     #[test]
     fn older_member_votes_only_until_the_format_is_raised() {
-        let status =
-            SelfReportedStatus { newest_format: Some(14), ..SelfReportedStatus::default() };
+        let status = SelfReportedStatus { newest_format: 14, ..SelfReportedStatus::default() };
         assert!(!must_not_vote(&status, 14));
         assert!(must_not_vote(&status, 15));
     }

@@ -43,7 +43,6 @@ async fn snapshot_leaves_no_objects_of_a_deleted_subcluster_in_its_successor() {
     let Snapshot { meta, mut snapshot } = builder.build_snapshot().await.unwrap();
     let updates = vec![RefUpdate { name: BOOT.into(), old: Id::ZERO, new: shared }];
     for missed in [
-        Command::RaiseFormat { format: 14 },
         Command::DeleteSubcluster { subcluster: "default".into(), is_retained: true },
         command("default", Operation::Create(RefTransaction { updates, ..Default::default() })),
     ] {

@@ -12,7 +12,7 @@ pub(crate) async fn list(call: Call<'_>) -> HandlerResult {
     let app = call.app;
     let members = app.log.members().statuses().await;
     let admitted = app.log.members().admitted();
-    let format = Some(app.log.state().format());
+    let format = app.log.state().format();
     Ok(json::ok(&MemberList { members, admitted, format }))
 }
 

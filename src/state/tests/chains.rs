@@ -174,7 +174,7 @@ impl World {
                 (Credential::JoinToken(name), Command::ChangeJoinTokens(change))
             }
             (Kind::Password | Kind::Login | Kind::ApiToken, Kind::Proposal) => {
-                (sender.clone(), proposal(&name))
+                (sender.clone(), self.proposal(&name))
             }
             (Kind::Root | Kind::Password | Kind::Login | Kind::ApiToken, Kind::NodeKey) => {
                 let change = NodeKeyChange::Register(registration(&name, &name));
@@ -195,6 +195,17 @@ impl World {
             let is_token = matches!(kind, Kind::Login | Kind::ApiToken);
             self.add(kind, credential, parents).is_short_lived = is_token && is_short_lived;
         }
+    }
+
+    /// A proposal for the current incarnation of `west`.
+    fn proposal(&self, name: &str) -> Command {
+        let mut command = proposal(name);
+        if let Command::ChangeSubclusters { changes, .. } = &mut command
+            && let Operation::Move(transaction) = &mut changes[0].change
+        {
+            transaction.incarnation = self.state.incarnation("west");
+        }
+        command
     }
 
     fn take(&mut self, step: Step) {

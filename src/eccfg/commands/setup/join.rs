@@ -7,7 +7,7 @@ use ecconfigd_api::output::{BootstrapResult, JoinResult};
 use ecconfigd_api::{AdmitRequest, MemberList};
 use ecconfigd_base::files;
 use ecconfigd_base::message::Message;
-use ecconfigd_base::state_format::{self, IMPLICIT_FORMAT, NEWEST_FORMAT, OLDEST_FORMAT};
+use ecconfigd_base::state_format::{self, OLDEST_FORMAT, newest_format};
 use ecconfigd_client::{self as client, Remote};
 use ecconfigd_momentum::{Address, is_same_node, peers};
 use ecconfigd_tls::{self as tls, KeyId};
@@ -153,8 +153,7 @@ fn is_configured_server(session: &Session) -> Result<bool, Error> {
 fn join(session: &Session, remote: &mut Remote, key: KeyId) -> Result<(), Error> {
     state_format::check(&session.layout).map_err(|error| Error::refused(error, []))?;
     let MemberList { format, .. } = remote.get("/members")?;
-    check_cluster_format(format.unwrap_or(IMPLICIT_FORMAT))
-        .map_err(|error| Error::refused(error, []))?;
+    check_cluster_format(format).map_err(|error| Error::refused(error, []))?;
     let body = AdmitRequest { name: own_name(session)?, key: key.to_string() };
     let directory = session.layout.cluster();
     // This keeps the running server from announcing its old log under the new admission.
@@ -178,10 +177,10 @@ fn join(session: &Session, remote: &mut Remote, key: KeyId) -> Result<(), Error>
 /// Fails unless this version supports the cluster's format. The machine's ecconfigd is from the same package, and would
 /// find out only after it has given up its own log and repositories.
 fn check_cluster_format(format: u32) -> Result<(), Message> {
-    if (OLDEST_FORMAT..=NEWEST_FORMAT).contains(&format) {
+    if (OLDEST_FORMAT..=newest_format()).contains(&format) {
         return Ok(());
     }
-    let age = if format > NEWEST_FORMAT { "old" } else { "new" };
+    let age = if format > newest_format() { "old" } else { "new" };
     Err(Message::new(format!("this machine's ecconfigd is too {age} for cluster format {format}"))
         .note("it was not admitted")
         .hint("to see which version to install, run `ecconfigd members` on a member"))
@@ -194,8 +193,8 @@ mod tests {
     #[test]
     fn only_a_cluster_in_a_supported_format_is_joined() {
         check_cluster_format(OLDEST_FORMAT).unwrap();
-        check_cluster_format(NEWEST_FORMAT).unwrap();
-        for (format, reason) in [(OLDEST_FORMAT - 1, "too new"), (NEWEST_FORMAT + 1, "too old")] {
+        check_cluster_format(newest_format()).unwrap();
+        for (format, reason) in [(OLDEST_FORMAT - 1, "too new"), (newest_format() + 1, "too old")] {
             assert!(check_cluster_format(format).unwrap_err().to_string().contains(reason));
         }
     }

@@ -8,7 +8,7 @@ use std::mem::discriminant;
 use std::path::Path;
 use std::{env, fs};
 
-use ecconfigd_base::state_format::{NEWEST_FORMAT, OLDEST_FORMAT};
+use ecconfigd_base::state_format::NEWEST_FORMAT;
 use ecconfigd_state::{Command, State, apply};
 
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest, VoteResponse};
@@ -81,23 +81,6 @@ fn snapshot_round_trips() {
     let json = serde_json::to_string_pretty(&snapshot).unwrap() + "\n";
     assert_matches_sample("snapshot.json", &json);
     assert_eq!(serde_json::from_str::<SnapshotManifest>(&json).unwrap(), snapshot);
-}
-
-/// The sample was written by the previous version, and `UPDATE=1` leaves it alone.
-#[test]
-fn state_is_that_of_the_previous_version_until_the_format_is_raised() {
-    const PREVIOUS: &str = include_str!("previous-snapshot.json");
-    let mut state = State::default();
-    for (index, entry) in (1..).zip(entries(ENTRIES)) {
-        if entry.request.command == (Command::RaiseFormat { format: OLDEST_FORMAT + 1 }) {
-            break;
-        }
-        assert!(entry.request.command.required_format() <= OLDEST_FORMAT);
-        state = apply(&state, index, entry.time, &entry.request).0;
-    }
-    let snapshot = SnapshotManifest { format: state.format(), state };
-    assert_eq!(serde_json::to_string_pretty(&snapshot).unwrap() + "\n", PREVIOUS);
-    assert_eq!(serde_json::from_str::<SnapshotManifest>(PREVIOUS).unwrap(), snapshot);
 }
 
 #[test]

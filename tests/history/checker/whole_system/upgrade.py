@@ -5,8 +5,6 @@ from history import OK
 
 # Seconds for which the site runs after each step.
 INTERVAL = 6
-# The format of a member that reports none.
-IMPLICIT_FORMAT = 13
 
 
 class RollingUpgrade:
@@ -41,7 +39,7 @@ class RollingUpgrade:
         listing = self.site.get("read", self.site.members[0], "/members")
         if not listing or not all(member["standing"] for member in listing["members"]):
             return False
-        supported = [member["standing"].get("newest_format", IMPLICIT_FORMAT) for member in listing["members"]]
+        supported = [member["standing"]["newest_format"] for member in listing["members"]]
         return listing["format"] == min(supported)
 
     def _upgrade_member(self, member, binaries):
