@@ -98,7 +98,7 @@ impl KeyRights {
             let mut members = newest.nodes().map(|(_, member)| member);
             members.find(|member| member.key == key).map(|member| member.name.clone())
         });
-        // A leader that runs the previous version may still list a revoked key.
+        // A revocation holds whatever the membership says.
         name.is_some_and(|name| !self.state.current().admissions.has_other_key(&name, key))
     }
 

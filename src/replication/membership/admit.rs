@@ -6,7 +6,7 @@ use ecconfigd_api::Admitted;
 use ecconfigd_base::message::Message;
 use ecconfigd_momentum::{Address, AddressError, is_same_node};
 use ecconfigd_state::Command;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use super::eviction;
 use super::introduction::Introduction;
@@ -14,9 +14,6 @@ use crate::member::Member;
 use crate::proposal::submit::submit;
 use crate::raft::MemberInfo;
 use crate::{Error, Submission};
-
-/// Timeout for the leader to demote a voter and then remove it.
-const REMOVAL_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// How long to keep probing a member that still presents its old key. A server loads a new key within a second.
 const KEY_RELOAD_TIMEOUT: Duration = Duration::from_secs(3);
@@ -148,7 +145,6 @@ pub async fn revoke(local: &Member, submission: Submission, name: &str) -> Resul
                 .hint(format!("run `ecconfigd members remove {name}` on another member")),
         ));
     }
-    let mut changed = local.machine.state.members_changed();
     let name = name.clone();
     let is_alias = local.membership.access.is_in_membership(&admission.key)
         && !is_member_as(local, &name, &admission.key);
@@ -160,24 +156,5 @@ pub async fn revoke(local: &Member, submission: Submission, name: &str) -> Resul
         eviction::precheck(local, &command).await?;
         submit(local, submission.clone(), command).await?;
     }
-    if is_alias {
-        return Ok(());
-    }
-    // A leader that runs the previous version changes the membership only afterward.
-    let removed = async {
-        while local.membership.access.is_in_membership(&admission.key) {
-            // The sender lives as long as the state.
-            let _ = changed.changed().await;
-        }
-    };
-    timeout(REMOVAL_TIMEOUT, removed).await.map_err(|_| {
-        Error::OutcomeUnknown(
-            Message::new(format!("timed out waiting for {name} to leave the cluster"))
-                .note(
-                    "its admission is revoked, and it will be removed once a majority of the \
-                     remaining members is up",
-                )
-                .hint("to see which members are down, run `ecconfigd members` on a server"),
-        )
-    })
+    Ok(())
 }
