@@ -104,6 +104,6 @@ apt_install() { # PACKAGE...
 
 # The README's prerequisites and the tools that both scripts need. Each suite under tests/ installs its own tools.
 install_common() {
-    apt_install age curl faketime jq openssl openssh-client bsdutils strace \
+    apt_install age curl faketime jq openssl bsdutils strace \
         subversion zstd iproute2 rpm elfutils xz-utils python3-venv groff-base
 }
