@@ -10,6 +10,7 @@ use ecconfigd_git::refs::{Author, BOOT, RefUpdate};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
+use proptest::test_runner::FileFailurePersistence::WithSource;
 
 use super::fixtures::{administrator, api_token, password, registration};
 use crate::*;
@@ -435,6 +436,9 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 proptest! {
+    // By default, proptest would keep the seeds of past failures outside this crate.
+    #![proptest_config(ProptestConfig::with_failure_persistence(WithSource("regressions")))]
+
     #[test]
     fn requests_take_effect_at_most_once_while_authorized_with_one_record(steps in vec(step(), 50..200)) {
         let mut cluster = Cluster::new();
