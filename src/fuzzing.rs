@@ -17,8 +17,8 @@ use ecconfigd_momentum::masking::{mask, mask_bytes, mask_in_place, mask_patch, m
 use ecconfigd_momentum::{ClusterBoot, config, peers};
 pub use ecconfigd_replication::fuzzing::member_message;
 pub use ecconfigd_repository::fuzzing::{pack_copy, pack_objects};
+pub use ecconfigd_routes::fuzzing::http_request;
 use ecconfigd_secrets::{MAX_PLAINTEXT_BYTES, SecretKey};
-pub use ecconfigd_server::fuzzing::http_request;
 use ecconfigd_settings::{Settings, ValidationSettings};
 pub use ecconfigd_subversion::import::svn_dump;
 use ecconfigd_validation as validation;

@@ -9,7 +9,7 @@
 //! |---|---|---|
 //! | programs | `daemon` | this package: arguments, socket activation, sd_notify, the journal, commands on the host |
 //! | | `eccfg` | the command on the nodes and for users: arguments, credentials, commits, output |
-//! | interfaces | `server` | routes, authentication and metrics: parses a request, calls `control`, formats the response |
+//! | interfaces | `routes` | the HTTP API, authentication and metrics: parses a request, calls `control`, formats the response |
 //! | | `console` | the web console, which calls the same `control` functions |
 //! | | `agent` | keeps a node up to date: pull, watch, check, confirm, probe, revert |
 //! | | `client` | the typed HTTP and git client, trust and pinning |

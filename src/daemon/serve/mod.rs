@@ -15,7 +15,7 @@ use ecconfigd_base::layout::Layout;
 use ecconfigd_base::supervisor::{self, TaskFailure};
 use ecconfigd_control::App;
 use ecconfigd_http::{Acceptor, ConnectionSlots, Drain, Listener, Ping};
-use ecconfigd_server::Server;
+use ecconfigd_routes::Server;
 use tokio::sync::{mpsc, watch as signal};
 use tokio::task::{self, JoinSet};
 use tokio::time::timeout;

@@ -1,0 +1,301 @@
+//! Subcluster status, served from memory, either immediately or as a long poll.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ecconfigd_api::query::{flag, parameters};
+use ecconfigd_api::{Assignment, AssignmentKind, NumberedCommit, ReleaseId, SubclusterHead};
+use ecconfigd_control::changes::ChangeListener;
+use ecconfigd_control::rollouts::SubclusterRollout;
+use ecconfigd_control::subclusters::accepted;
+use ecconfigd_control::{App, Error, unreadable};
+use ecconfigd_git::protocol::Id;
+use ecconfigd_momentum::GLOBAL;
+use ecconfigd_repository::{RUNNING, Snapshot};
+use hyper::StatusCode;
+use tokio::time::{Instant, sleep};
+
+use crate::endpoints::files::conditional::TaggedContent;
+use crate::endpoints::{Call, HandlerResult};
+use crate::request::json;
+
+/// How long an order to revert waits if the node seems to have nothing to revert. A stop ends the long polls of all
+/// nodes, and their responses and new reports would delay the nodes that run the stopped release. The order cannot be
+/// left out, because the node may have run `eccfg pull --now` since its report.
+const IDLE_REVERT_DELAY: Duration = Duration::from_millis(500);
+
+/// A node that requests its assignment instead of the newest revisions.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct PollingNode {
+    pub(super) name: String,
+    /// Whether to include [`ecconfigd_api::Assignment::newest`].
+    pub(super) wants_newest: bool,
+    /// The release that the node reported in this request.
+    pub(super) current: Option<ReleaseId>,
+}
+
+impl PollingNode {
+    /// Whether the assignment would move the node onto a release whose rollout is not complete.
+    fn would_install_candidate(&self, assignment: &Assignment) -> bool {
+        let target = match (assignment.kind, assignment.newest) {
+            (AssignmentKind::Newest, _) | (AssignmentKind::Held, None) => return false,
+            (_, newest) => newest.unwrap_or(assignment.release).id(),
+        };
+        target != assignment.stable.id() && self.current != Some(target)
+    }
+
+    /// [`ecconfigd_api::Assignment::reverted_at`], if the node is assigned the stable release and already runs it.
+    fn reverted_at_if_idle(&self, heads: &[SubclusterHead]) -> Option<u64> {
+        let assignment = heads.iter().find_map(|head| head.assignment.as_ref())?;
+        let is_idle = assignment.kind == AssignmentKind::Stable
+            && self.current == Some(assignment.release.id());
+        is_idle.then_some(assignment.reverted_at)
+    }
+}
+
+/// The newest revision.
+fn head(name: &str, snapshot: &Snapshot) -> SubclusterHead {
+    SubclusterHead {
+        name: name.to_owned(),
+        revision: snapshot.head.map(|head| head.revision),
+        commit: snapshot.head.map(|head| head.commit),
+        running: snapshot.get(RUNNING).map(|running| running.target),
+        conflict: snapshot.overrides.conflict.is_some(),
+        ..SubclusterHead::default()
+    }
+}
+
+/// Replaces the newest revisions with those assigned to the node. The revisions of its own subcluster and of `global`
+/// come from one assignment, so they are always one release. A client that names several other subclusters has no
+/// subcluster of its own, and gets only revisions.
+fn assign(
+    app: &App,
+    heads: &mut [SubclusterHead],
+    snapshots: &[(&str, Arc<Snapshot>)],
+    node: &PollingNode,
+) {
+    let snapshot = |name: &str| {
+        let (_, snapshot) = snapshots.iter().find(|(other, _)| *other == name)?;
+        Some(snapshot)
+    };
+    let assigned = |name: &str| {
+        let rollout =
+            SubclusterRollout::of_snapshots(app, name, snapshot(name)?, snapshot(GLOBAL)?)?;
+        Some(rollout.assignment(&node.name, node.wants_newest))
+    };
+
+    let non_global_count = heads.iter().filter(|head| head.name != GLOBAL).count();
+    let mut own_assignment = None;
+    for head in heads.iter_mut().filter(|head| head.name != GLOBAL) {
+        let Some(assignment) = assigned(&head.name) else {
+            // Without `global` there is no assignment, and the newest revision may be unproven.
+            let state = snapshot(&head.name).and_then(|own| own.overrides.rollout.as_ref());
+            if snapshot(GLOBAL).is_none() && state.is_some_and(|state| !state.follows_newest()) {
+                *head = SubclusterHead { name: head.name.clone(), ..unreadable_head(GLOBAL) };
+            }
+            continue;
+        };
+        set_revision(head, assignment.release.own);
+        if non_global_count == 1 {
+            head.assignment = Some(assignment.clone());
+            own_assignment = Some(assignment);
+        }
+    }
+
+    if let Some(head) = heads.iter_mut().find(|head| head.name == GLOBAL)
+        && let Some(assignment) = own_assignment.or_else(|| assigned(GLOBAL))
+    {
+        set_revision(head, assignment.release.global);
+        head.assignment = (non_global_count == 0).then_some(assignment);
+    }
+}
+
+fn set_revision(head: &mut SubclusterHead, assigned: NumberedCommit) {
+    head.revision = Some(assigned.revision);
+    head.commit = Some(assigned.commit);
+}
+
+/// The status of a subcluster whose repository cannot be read.
+fn unreadable_head(name: &str) -> SubclusterHead {
+    SubclusterHead { name: name.to_owned(), error: Some(unreadable(name)), ..Default::default() }
+}
+
+fn load(app: &App, name: &str) -> Result<SubclusterHead, Error> {
+    match app.store.get_if_open(name) {
+        Some(subcluster) => Ok(head(name, &subcluster?.snapshot())),
+        None => Ok(unreadable_head(name)),
+    }
+}
+
+/// Responds with a subcluster's current status.
+///
+/// # Errors
+/// If the subcluster does not exist.
+pub(super) fn respond(app: &App, status: StatusCode, name: &str) -> HandlerResult {
+    Ok(json::respond(status, &load(app, name)?))
+}
+
+/// Handles `GET /subclusters/NAME`. For each `commit=ID`, the response includes who pushed it and any reason given for
+/// `force-invalid`. With `accepted`, it includes when the changes were accepted.
+pub(crate) async fn get(call: Call<'_>) -> HandlerResult {
+    let app = call.app;
+    let name = &call.subcluster;
+    let invalid =
+        || Error::BadRequest("invalid commit= parameter: expected a full commit ID".into());
+    let commits = parameters(call.query(), "commit");
+    let commits = commits.map(|text| Id::from_hex(text?.as_bytes()).ok_or_else(invalid));
+    let commits: Vec<Id> = commits.collect::<Result<_, _>>()?;
+
+    let pushers =
+        commits.iter().filter_map(|&id| Some((id, app.log.state().pushers.get(name, id)?)));
+    let pushed_by = (!commits.is_empty()).then(|| pushers.collect());
+    let reasons =
+        commits.iter().filter_map(|&id| Some((id, app.log.state().forced.reason(name, id)?)));
+    let forced = (!commits.is_empty()).then(|| reasons.collect());
+    let approvers =
+        commits.iter().filter_map(|&id| Some((id, app.log.state().pushers.approvers(name, id)?)));
+    let approved_by = approvers.collect();
+    let mut status = SubclusterHead { pushed_by, approved_by, forced, ..load(app, name)? };
+    if flag(call.query(), "accepted")? {
+        let worker = Arc::clone(app);
+        let name = name.clone();
+        let list = move || accepted::changes(&worker, &name);
+        status.accepted = app.pools.reads.run_for(call.caller, list).await??;
+    }
+    Ok(json::ok(&status))
+}
+
+/// The status of the named subclusters (default: all) as JSON. With `node`, it shows the revisions assigned to that
+/// node. Never blocks.
+///
+/// # Errors
+/// If a named subcluster does not exist, or this server knows that it lacks changes, or it has no leader and would
+/// move the node onto a candidate.
+pub(super) fn status_list(
+    app: &Arc<App>,
+    names: &[String],
+    node: Option<&PollingNode>,
+) -> Result<TaggedContent, Error> {
+    Ok(TaggedContent::new(json::line(&heads(app, names, node)?)))
+}
+
+fn heads(
+    app: &Arc<App>,
+    names: &[String],
+    node: Option<&PollingNode>,
+) -> Result<Vec<SubclusterHead>, Error> {
+    if let Some(impairment) = app.log.health().poll_rejection(false) {
+        return Err(Error::Impaired(impairment));
+    }
+
+    let is_named = !names.is_empty();
+    let mut names: Vec<&str> = names.iter().map(String::as_str).collect();
+    let all = if is_named { Vec::new() } else { app.store.names() };
+    names.extend(all.iter().map(|name| name.as_str()));
+    names.sort_unstable();
+    names.dedup();
+
+    let mut list = Vec::with_capacity(names.len());
+    let mut unreadable = Vec::new();
+    // One read, so that no node gets half of a change to its subcluster and `global`.
+    let adds_global = node.is_some() && !names.contains(&GLOBAL);
+    let wanted = names.iter().copied().chain(adds_global.then_some(GLOBAL));
+    let mut snapshots = app.store.snapshots_of(wanted);
+    let mut readable = Vec::new();
+    // An assignment needs `global`, even if the response does not list it.
+    if adds_global && let Some(Ok(global)) = snapshots.pop().flatten() {
+        readable.push((GLOBAL, global));
+    }
+    for (name, snapshot) in names.into_iter().zip(snapshots) {
+        match snapshot {
+            Some(Ok(snapshot)) => {
+                list.push(head(name, &snapshot));
+                readable.push((name, snapshot));
+            }
+            Some(Err(error)) if is_named => return Err(error.into()),
+            // The subcluster was deleted a moment ago.
+            Some(Err(_)) => {}
+            None => {
+                list.push(unreadable_head(name));
+                unreadable.push(name.to_owned());
+            }
+        }
+    }
+
+    if !unreadable.is_empty() {
+        app.reopen(unreadable);
+    }
+    if let Some(node) = node {
+        assign(app, &mut list, &readable, node);
+        // A server without a leader may have missed the stop of the rollout. Assigning the stable release instead would
+        // be an order that no leader has given.
+        if let Some(assignment) = list.iter().find_map(|head| head.assignment.as_ref())
+            && node.would_install_candidate(assignment)
+            && let Some(impairment) = app.log.health().poll_rejection(true)
+            && !app.log.health().current().has_leader
+        {
+            return Err(Error::Impaired(impairment));
+        }
+    }
+    Ok(list)
+}
+
+/// Waits until the status has a tag other than `known`, and returns the new status. Returns the unchanged status on
+/// timeout or shutdown. See also [`IDLE_REVERT_DELAY`].
+///
+/// # Errors
+/// If one of the subclusters is deleted.
+pub(super) async fn wait_for_change(
+    app: &Arc<App>,
+    names: &[String],
+    node: Option<&PollingNode>,
+    known: &str,
+    limit: Duration,
+) -> Result<TaggedContent, Error> {
+    let mut drain = app.drain.clone();
+    let timed_out = sleep(limit);
+    let drained = drain.requested();
+    tokio::pin!(timed_out, drained);
+    // `reverted_at_if_idle` of the status that the client has. A later one is an order that the node does not seem to need.
+    let mut known_revert = None;
+    let mut has_waited = false;
+    loop {
+        // Subscribe before reading, so that no change is missed in between.
+        let mut changes = match node {
+            Some(_) => ChangeListener::for_assignments(app, names),
+            None => ChangeListener::new(app, names),
+        };
+        let (status, revert) = {
+            let heads = heads(app, names, node)?;
+            let revert = node.and_then(|node| node.reverted_at_if_idle(&heads));
+            (TaggedContent::new(json::line(&heads)), revert)
+        };
+
+        if status.tag() == known {
+            known_revert = revert;
+        } else if let Some(node) = node
+            && known_revert.is_some()
+            && revert > known_revert
+        {
+            tracing::trace!("delaying the order to revert for {:?}", node.name);
+            let deadline = timed_out.deadline().min(Instant::now() + IDLE_REVERT_DELAY);
+            timed_out.as_mut().reset(deadline);
+        } else {
+            return Ok(status);
+        }
+
+        // Thousands of nodes wait at once, and the status is cheap to build again.
+        drop(status);
+        if has_waited {
+            tracing::trace!("long poll has woken up, and keeps waiting");
+        } else {
+            tracing::trace!("long poll is waiting for a change");
+        }
+        has_waited = true;
+        tokio::select! {
+            () = changes.changed() => {}
+            () = &mut timed_out => return status_list(app, names, node),
+            () = &mut drained => return status_list(app, names, node),
+        }
+    }
+}
