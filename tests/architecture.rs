@@ -128,7 +128,8 @@ fn agent_cannot_print() {
     const BANNED_MODULES: [&str; 2] = ["print", "json"];
     const BANNED_CALLS: [&str; 5] = ["print!", "println!", "stdout()", "stderr()", "stdin()"];
     let mut found = Vec::new();
-    for (path, text) in sources().into_iter().filter(|(path, _)| path.starts_with("src/agent")) {
+    for (path, text) in sources().into_iter().filter(|(path, _)| path.starts_with("src/node/agent"))
+    {
         for (index, line) in text.lines().enumerate() {
             let code = line.split("//").next().unwrap();
             let is_import = code.contains("ecconfigd_base::");

@@ -16,9 +16,9 @@ mod page;
 
 const LOGGING: &str = include_str!("../docs/logging.md");
 const CATALOG: &str = include_str!("../systemd/ecconfigd.catalog");
-const EVENTS: &str = include_str!("../src/base/events.rs");
+const EVENTS: &str = include_str!("../src/common/base/events.rs");
 
-/// The message IDs in src/base/events.rs.
+/// The message IDs in src/common/base/events.rs.
 fn event_ids() -> BTreeSet<&'static str> {
     let values = EVENTS.lines().filter_map(|line| line.split_once(": &str = \""));
     values.map(|(_, value)| value.trim_end_matches("\";")).collect()
@@ -64,9 +64,8 @@ fn logging_page_lists_exactly_the_logged_fields() {
         .collect();
     let mut logged = BTreeSet::new();
     // eccfg logs to the terminal, not to the journal.
-    let eccfg_crates = ["src/eccfg", "src/agent", "src/client", "src/worktree"];
     let server = sources(Path::new("src")).into_iter();
-    for file in server.filter(|file| !eccfg_crates.iter().any(|dir| file.starts_with(dir))) {
+    for file in server.filter(|file| !file.starts_with("src/node")) {
         let source = fs::read_to_string(file).unwrap();
         for call in source.split("tracing::").skip(1).filter(|call| is_log_call(call)) {
             logged.extend(fields(call));
@@ -132,7 +131,7 @@ fn every_command_has_documented_json_output() {
     assert_eq!(without, exceptions);
     assert!(
         undocumented.is_empty(),
-        "missing from src/api/output/tests/commands.rs: {undocumented:?}"
+        "missing from src/common/api/output/tests/commands.rs: {undocumented:?}"
     );
 }
 
@@ -143,9 +142,9 @@ fn manual_pages_list_exactly_the_exit_codes_in_use() {
     // Commands that check something exit with status 1 if they find a problem.
     assert_eq!(exit_codes("ecconfigd"), numbers(codes.chain(["1;"])));
     let sources = [
-        include_str!("../src/eccfg/outcome.rs"),
-        include_str!("../src/eccfg/error.rs"),
-        include_str!("../src/client/error.rs"),
+        include_str!("../src/node/eccfg/outcome.rs"),
+        include_str!("../src/node/eccfg/error.rs"),
+        include_str!("../src/node/client/error.rs"),
     ];
     let codes = sources.iter().flat_map(|source| {
         let body = source.split("fn exit_code").nth(1).unwrap().split("\n    }\n").next().unwrap();
@@ -153,7 +152,7 @@ fn manual_pages_list_exactly_the_exit_codes_in_use() {
         codes.map(|(_, code)| code).filter(|code| code.starts_with(|c: char| c.is_ascii_digit()))
     });
     assert_eq!(exit_codes("eccfg"), numbers(codes));
-    let source = include_str!("../src/tls/create_ssl_cert.rs").split("fn exit_code").nth(1);
+    let source = include_str!("../src/common/tls/create_ssl_cert.rs").split("fn exit_code").nth(1);
     let codes = source.unwrap().lines().filter_map(|line| line.split_once(" => "));
     assert_eq!(exit_codes("create_ssl_cert"), numbers(codes.map(|(_, code)| code)));
 }
@@ -216,7 +215,7 @@ fn assert_generated(path: &str, source: &str, generated: &str) {
 fn settings_reference_is_up_to_date() {
     assert_generated(
         "docs/settings.md",
-        "src/settings/stanzas.rs",
+        "src/common/settings/stanzas.rs",
         &ecconfigd_settings::reference(),
     );
 }
@@ -224,7 +223,7 @@ fn settings_reference_is_up_to_date() {
 #[test]
 fn assumptions_about_momentum_are_up_to_date() {
     let tables = ecconfigd_momentum::assumptions::page();
-    assert_generated("docs/momentum.md", "src/momentum/assumptions.rs", &tables);
+    assert_generated("docs/momentum.md", "src/common/momentum/assumptions.rs", &tables);
 }
 
 #[test]

@@ -108,7 +108,7 @@ def measure(server, rounds):
 
 
 def check_all_pages_are_listed():
-    table = re.search(r"(?s)const PAGES.*?\n\];", Path("src/console/pages/mod.rs").read_text())[0]
+    table = re.search(r"(?s)const PAGES.*?\n\];", Path("src/server/console/pages/mod.rs").read_text())[0]
     missing = set(re.findall(r'\(\s*"([a-z-]+)",', table)) - {page.partition("?")[0] for page in PAGES}
     if missing:
         sys.exit(f"add these console pages to {__file__}: {', '.join(missing)}")

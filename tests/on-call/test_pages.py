@@ -65,7 +65,7 @@ HOSTILE = [
 
 
 def registered_pages():
-    table = re.search(r"(?s)const PAGES.*?\n\];", (PROJECT / "src/console/pages/mod.rs").read_text())[0]
+    table = re.search(r"(?s)const PAGES.*?\n\];", (PROJECT / "src/server/console/pages/mod.rs").read_text())[0]
     return set(re.findall(r'\(\s*"([a-z-]*)",', table))
 
 

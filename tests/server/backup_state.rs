@@ -12,7 +12,7 @@ use crate::fixture::secrets::create_key;
 use crate::fixture::{Options, Server, ecconfigd, succeeds};
 
 /// Another test ensures that this state has a row in every table.
-const SAMPLE: &str = include_str!("../../src/replication/tests/formats/snapshot.json");
+const SAMPLE: &str = include_str!("../../src/server/replication/tests/formats/snapshot.json");
 /// The tables that describe one log and its members.
 const NOT_RESTORED: [&str; 3] = ["admissions", "origin", "outcomes"];
 

@@ -175,7 +175,7 @@ fn unknown_entry_in_the_write_ahead_log_of_a_killed_server_is_not_damage() {
     let mut wal = fs::read(&path).unwrap();
     let name = wal.windows(KNOWN.len()).position(|bytes| bytes == KNOWN).unwrap();
     wal[name..name + KNOWN.len()].copy_from_slice(b"ChangeOtherThings");
-    // See src/replication/log/wal_record.rs.
+    // See src/server/replication/log/wal_record.rs.
     let start = wal[..name].windows(8).rposition(|bytes| bytes == b"ecclog1\n").unwrap();
     let record = &mut wal[start..];
     let length = u32::from_le_bytes(record[16..20].try_into().unwrap()) as usize;

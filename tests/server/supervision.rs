@@ -29,7 +29,7 @@ fn graceful_shutdown_is_not_a_task_failure() {
 #[test]
 fn every_detached_task_and_named_thread_is_supervised_or_exempted() {
     let mut found = Vec::new();
-    for name in "base console control daemon http replication repository routes".split(' ') {
+    for name in ["common/base", "daemon", "server"] {
         find_spawns(&Path::new("src").join(name), &mut found);
     }
     assert!(found.len() > 30, "{found:#?}");
