@@ -10,29 +10,57 @@ use std::process::Command;
 const MAX_FILES_PER_TYPE: usize = 5;
 const MAX_FOLDER_ENTRIES: usize = 25;
 
+/// Each directory of crates in `src/`, and the other groups that its crates may depend on.
+const GROUPS: [(&str, &[&str]); 4] = [
+    ("server", &["checker", "common"]),
+    ("node", &["checker", "common"]),
+    ("checker", &["common"]),
+    ("common", &[]),
+];
+/// From the top to the bottom.
+const LAYERS: [&str; 6] =
+    ["programs", "interfaces", "services", "storage", "decisions", "foundations"];
+
 /// A crate as the table in src/lib.rs lists it.
 struct Crate {
+    group: &'static str,
     name: &'static str,
-    /// The layer index, starting at the top.
+    /// The index in [`LAYERS`].
     layer: usize,
     is_pure: bool,
+}
+
+impl Crate {
+    fn directory(&self) -> PathBuf {
+        Path::new("src").join(self.group).join(self.name)
+    }
+
+    fn read(&self, file: &str) -> String {
+        fs::read_to_string(self.directory().join(file)).unwrap()
+    }
+
+    /// Dependencies of the tests count too.
+    fn depends_on(&self, other: &Crate) -> bool {
+        self.read("Cargo.toml").contains(&format!("\necconfigd-{}", other.name))
+    }
 }
 
 /// The table is the only definition of the layers, so it cannot go stale.
 fn crates() -> Vec<Crate> {
     let rows = include_str!("../src/lib.rs").lines().filter_map(|line| line.strip_prefix("//! |"));
-    let mut layer = 0;
-    let listed = rows.filter_map(|row| {
+    let mut crates = Vec::new();
+    let mut group = "";
+    // The header and `daemon`, which is not a crate, come before the first group.
+    for row in rows.skip_while(|row| !row.starts_with(" `")) {
         let cells: Vec<&str> = row.split('|').map(str::trim).collect();
-        let (name, rest) = cells[1].strip_prefix('`')?.split_once('`')?;
-        layer += usize::from(!cells[0].is_empty());
-        Some(Crate { name, layer, is_pure: rest.contains("pure") })
-    });
-    listed.filter(|member| manifest(member.name).exists()).collect()
-}
-
-fn manifest(name: &str) -> PathBuf {
-    Path::new("src").join(name).join("Cargo.toml")
+        if !cells[0].is_empty() {
+            group = cells[0].trim_matches('`');
+        }
+        let (name, remark) = cells[1][1..].split_once('`').unwrap();
+        let layer = LAYERS.iter().position(|layer| *layer == cells[2]).unwrap();
+        crates.push(Crate { group, name, layer, is_pure: remark.contains("pure") });
+    }
+    crates
 }
 
 /// The names of all packages that a crate links, itself included.
@@ -71,13 +99,28 @@ fn sources() -> Vec<(PathBuf, String)> {
 
 #[test]
 fn crate_map_lists_every_crate() {
-    let listed: BTreeSet<_> = crates().iter().map(|member| manifest(member.name)).collect();
-    let present = entries(Path::new("src")).into_iter().map(|dir| dir.join("Cargo.toml"));
-    assert_eq!(listed, present.filter(|file| file.exists()).collect());
+    let listed: BTreeSet<_> = crates().iter().map(Crate::directory).collect();
+    let present = walk(Path::new("src")).into_iter().filter(|dir| dir.join("Cargo.toml").exists());
+    assert_eq!(listed, present.collect());
     let workspace = include_str!("../Cargo.toml").split("[workspace.package]").next().unwrap();
-    for Crate { name, .. } in crates() {
-        let is_default = workspace.contains(&format!("\"src/{name}\""));
-        assert!(is_default, "add src/{name} to default-members, or `cargo test` skips its tests");
+    for directory in listed {
+        let is_default = workspace.contains(&format!("{directory:?}"));
+        assert!(
+            is_default,
+            "add {directory:?} to default-members, or `cargo test` skips its tests"
+        );
+    }
+}
+
+#[test]
+fn crates_depend_only_on_the_groups_below_their_own() {
+    let crates = crates();
+    for user in &crates {
+        let (_, below) = GROUPS.iter().find(|(group, _)| *group == user.group).unwrap();
+        for used in crates.iter().filter(|used| user.depends_on(used)) {
+            let is_allowed = used.group == user.group || below.contains(&used.group);
+            assert!(is_allowed, "{:?} depends on {:?}", user.directory(), used.directory());
+        }
     }
 }
 
@@ -85,10 +128,13 @@ fn crate_map_lists_every_crate() {
 fn no_crate_depends_on_a_higher_layer() {
     let crates = crates();
     for user in &crates {
-        let manifest = fs::read_to_string(manifest(user.name)).unwrap();
-        for used in crates.iter().filter(|used| used.layer < user.layer) {
-            let is_used = manifest.contains(&format!("\necconfigd-{}", used.name));
-            assert!(!is_used, "{} depends on {}, which is in a higher layer", user.name, used.name);
+        for used in crates.iter().filter(|used| user.depends_on(used)) {
+            let is_allowed = used.layer >= user.layer;
+            assert!(
+                is_allowed,
+                "{} depends on {}, which is in a higher layer",
+                user.name, used.name
+            );
         }
     }
 }
@@ -108,10 +154,10 @@ fn pure_crates_link_no_runtime_database_or_libgit2() {
 
 #[test]
 fn clippy_keeps_clocks_and_files_out_of_pure_crates() {
-    for Crate { name, .. } in crates().into_iter().filter(|member| member.is_pure) {
-        let rules = fs::read_to_string(format!("src/{name}/clippy.toml")).unwrap();
+    for pure in crates().into_iter().filter(|member| member.is_pure) {
+        let rules = pure.read("clippy.toml");
         for banned in ["Instant::now", "SystemTime::now", "std::fs::File"] {
-            assert!(rules.contains(banned), "src/{name}/clippy.toml allows {banned}");
+            assert!(rules.contains(banned), "the clippy.toml of {} allows {banned}", pure.name);
         }
     }
 }
@@ -144,7 +190,7 @@ fn agent_cannot_print() {
         }
     }
     assert!(found.is_empty(), "emit an `AgentEvent` instead: {found:#?}");
-    let manifest = fs::read_to_string(manifest("agent")).unwrap();
+    let manifest = fs::read_to_string("src/node/agent/Cargo.toml").unwrap();
     for banned in ["indicatif", "libsystemd", "rpassword"] {
         assert!(!manifest.contains(banned), "agent depends on {banned}");
     }
@@ -152,14 +198,13 @@ fn agent_cannot_print() {
 
 #[test]
 fn every_crate_states_its_invariant() {
-    for Crate { name, .. } in crates() {
-        let text = fs::read_to_string(format!("src/{name}/lib.rs")).unwrap();
+    for member in crates() {
+        let text = member.read("lib.rs");
         let mut comment = text.lines().take_while(|line| line.starts_with("//!"));
-        assert!(comment.any(|line| line.starts_with("//! Invariant:")), "src/{name}/lib.rs");
+        assert!(comment.any(|line| line.starts_with("//! Invariant:")), "{}", member.name);
     }
 }
 
-/// `src/` is exempt: it has one directory per crate, which the table in src/lib.rs explains.
 #[test]
 fn no_folder_has_too_many_entries() {
     for dir in walk(Path::new("src")).into_iter().filter(|path| path.is_dir()) {
@@ -173,7 +218,8 @@ fn no_type_is_scattered() {
     // The files that have methods, by crate and type.
     let mut types: BTreeMap<(String, String), BTreeSet<PathBuf>> = BTreeMap::new();
     for (path, text) in sources() {
-        let package = path.iter().nth(1).unwrap().to_string_lossy().into_owned();
+        let package = path.ancestors().find(|dir| dir.join("Cargo.toml").exists()).unwrap();
+        let package = package.display().to_string();
         for block in text.split("\nimpl").skip(1) {
             let (head, _) = block.split_once('{').unwrap();
             if head.contains(" for ") {
@@ -185,7 +231,7 @@ fn no_type_is_scattered() {
             types.entry((package.clone(), name)).or_default().insert(path.clone());
         }
     }
-    assert!(types[&("repository".into(), "Store".into())].len() > 1);
+    assert!(types[&("src/server/repository".into(), "Store".into())].len() > 1);
     for ((package, name), files) in types {
         assert!(files.len() <= MAX_FILES_PER_TYPE, "{package}::{name} is in {files:#?}");
     }
