@@ -2,8 +2,8 @@
 
 use serde_json::json;
 
+use crate::fixture::machines::Machines;
 use crate::fixture::{eventually, fails, succeeds};
-use crate::machines::Machines;
 
 #[test]
 fn password_set_on_one_member_works_on_all() {

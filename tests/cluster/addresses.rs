@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
+use crate::fixture::machines::Machines;
 use crate::fixture::{eventually, fails, reserve_port, succeeds, text};
-use crate::machines::Machines;
 
 /// Waits until the cluster accepts a commit through this member.
 #[track_caller]

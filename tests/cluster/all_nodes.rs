@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
+use crate::fixture::machines::Machines;
 use crate::fixture::{Report, eventually};
-use crate::machines::Machines;
 
 #[test]
 fn each_member_lists_all_nodes_and_the_unreachable_members() {

@@ -4,8 +4,8 @@ use ecconfigd_base::time::unix_now;
 use nix::sys::signal::Signal;
 use serde_json::json;
 
+use crate::fixture::machines::Machines;
 use crate::fixture::{Git, Report, eventually, fails, succeeds, text};
-use crate::machines::Machines;
 
 const HOUR: u64 = 60 * 60;
 

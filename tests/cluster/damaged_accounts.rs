@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use crate::fixture::machines::Machines;
 use crate::fixture::{Options, eventually, succeeds};
-use crate::machines::Machines;
 
 fn file(machines: &Machines, number: usize) -> PathBuf {
     machines.all[number].root().join("var/ecconfigd/accounts")

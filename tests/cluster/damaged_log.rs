@@ -4,9 +4,9 @@ use std::fs::{self, OpenOptions};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use crate::fixture::machines::Machines;
 use crate::fixture::scale::timeout;
 use crate::fixture::{Options, eventually, fails, succeeds};
-use crate::machines::Machines;
 
 const PAGE: usize = 4096;
 

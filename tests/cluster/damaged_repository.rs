@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 
 use nix::sys::signal::Signal;
 
+use crate::fixture::machines::Machines;
 use crate::fixture::{eventually, succeeds};
-use crate::machines::Machines;
 
 type Damage = fn(&Path);
 

@@ -1,7 +1,7 @@
 //! Deleting and undeleting subclusters.
 
+use crate::fixture::machines::Machines;
 use crate::fixture::{eventually, succeeds};
-use crate::machines::Machines;
 
 #[test]
 fn delete_and_undelete_take_effect_on_every_member() {

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use nix::sys::signal::Signal;
 
+use crate::fixture::machines::Machines;
 use crate::fixture::{eventually, succeeds};
-use crate::machines::Machines;
 
 #[test]
 fn member_with_a_locked_repository_serves_the_previous_revision_until_it_is_unlocked() {

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Instant;
 
+use crate::fixture::machines::Machines;
 use crate::fixture::{Options, Server, eventually, fails, scratch_dir, succeeds, text};
-use crate::machines::Machines;
 
 /// An eccfg installation under a root directory, which may be shared with a member.
 struct Node(PathBuf);
@@ -158,7 +158,7 @@ fn without_a_quorum_nodes_still_pull_and_every_view_explains_the_effect() {
     });
     let members = fails(machines.ecconfigd(0, &["members"]));
     assert!(members.contains(EFFECT), "{members}");
-    assert!(!crate::machines::column(&members, "ROLE").contains(&"leader"), "{members}");
+    assert!(!crate::fixture::machines::column(&members, "ROLE").contains(&"leader"), "{members}");
     let pulled = node.pull();
     assert!(
         pulled.status.success() && String::from_utf8_lossy(&pulled.stderr).contains(EFFECT),

@@ -9,8 +9,8 @@ use std::process::{Child, Command, Stdio};
 use ecconfigd_tls as tls;
 use tempfile::TempDir;
 
+use crate::fixture::machines::Machines;
 use crate::fixture::{eventually, scratch_dir, setting, succeeds};
-use crate::machines::Machines;
 
 const ECCFG: &str = env!("CARGO_BIN_EXE_eccfg");
 const NODES: u64 = 6;

@@ -6,8 +6,8 @@ use std::process::Command;
 use ecconfigd_base::state_format::NEWEST_FORMAT;
 use serde_json::{Value, json};
 
+use crate::fixture::machines::Machines;
 use crate::fixture::{eventually, succeeds};
-use crate::machines::Machines;
 use crate::member_client::MemberClient;
 
 /// The format that an upgraded server adds.

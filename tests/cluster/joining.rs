@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use serde_json::json;
 
+use crate::fixture::machines::Machines;
 use crate::fixture::scale::timeout;
 use crate::fixture::{Options, checked_json, eventually, fails, succeeds};
-use crate::machines::Machines;
 
 #[test]
 fn joining_server_receives_the_repositories_and_moves_its_own_aside() {

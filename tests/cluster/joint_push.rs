@@ -4,9 +4,9 @@ use std::fs;
 
 use ecconfigd_git::protocol::{JOINT_PUSH_TYPE, encode_joint_head};
 
+use crate::fixture::machines::Machines;
 use crate::fixture::post::{post, push_body};
 use crate::fixture::{Clone, eventually, succeeds};
-use crate::machines::Machines;
 
 const BOTH: [&str; 2] = ["default", "global"];
 const POLL: &str = "/subclusters?name=default&name=global&rollouts=mta1";

@@ -1,7 +1,7 @@
 //! The effect of a large push on the leader.
 
+use crate::fixture::machines::Machines;
 use crate::fixture::succeeds;
-use crate::machines::Machines;
 
 /// Large but realistic, such as an address database.
 const SIZE: usize = 60 << 20;

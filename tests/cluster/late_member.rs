@@ -3,9 +3,9 @@
 use std::fmt::Write;
 use std::time::{Duration, Instant};
 
+use crate::fixture::machines::Machines;
 use crate::fixture::{eventually, run_with_input, scaled, succeeds};
 use crate::load::Load;
-use crate::machines::Machines;
 
 /// The changes are spread over this many files.
 const FILES: usize = 100;

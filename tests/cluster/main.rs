@@ -1,7 +1,7 @@
 //! Clusters of several servers, using the real binaries on one machine.
 
-#[path = "../server/fixture/mod.rs"]
-#[allow(dead_code, unused_imports, reason = "shared with the server tests")]
+#[path = "../fixture/mod.rs"]
+#[allow(dead_code, unused_imports, reason = "each suite uses a part")]
 mod fixture;
 
 mod accounts;
@@ -21,7 +21,6 @@ mod joint_push;
 mod large_push;
 mod late_member;
 mod load;
-mod machines;
 mod manual_changes;
 mod many_nodes;
 mod member_client;

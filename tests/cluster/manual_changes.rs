@@ -2,8 +2,8 @@
 
 use nix::sys::signal::Signal;
 
+use crate::fixture::machines::Machines;
 use crate::fixture::{eventually, succeeds};
-use crate::machines::Machines;
 
 #[test]
 fn reload_reverts_a_manual_change() {

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use serde_json::Value;
 
+use crate::fixture::machines::Machines;
 use crate::fixture::{Report, eventually};
-use crate::machines::Machines;
 
 const NODES: usize = 3000;
 /// The documented limit. Debug builds are about twenty times slower.

@@ -8,7 +8,7 @@ use ecconfigd_tls::{MEMBER_PROTOCOL, trust_any_for_inspection};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConnection, StreamOwned};
 
-use crate::machines::Machines;
+use crate::fixture::machines::Machines;
 
 #[test]
 fn client_without_a_certificate_is_rejected() {

@@ -4,9 +4,9 @@ use std::process::{Command, Stdio};
 
 use tempfile::TempDir;
 
+use crate::fixture::machines::Machines;
 use crate::fixture::secrets::{create_key, encrypt};
 use crate::fixture::{eventually, scratch_dir, succeeds};
-use crate::machines::Machines;
 
 const ECCFG: &str = env!("CARGO_BIN_EXE_eccfg");
 

@@ -4,8 +4,8 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
+use crate::fixture::machines::Machines;
 use crate::fixture::{Options, eventually, fails, succeeds};
-use crate::machines::Machines;
 
 fn state(machines: &Machines, number: usize) -> PathBuf {
     machines.all[number].root().join("var/ecconfigd")

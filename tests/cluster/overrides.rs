@@ -1,7 +1,7 @@
 //! CONFLICT and overrides apply on all members.
 
+use crate::fixture::machines::Machines;
 use crate::fixture::{eventually, fails, succeeds};
-use crate::machines::Machines;
 
 #[test]
 fn conflict_applies_on_every_member_to_one_subcluster_only() {

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use crate::fixture::eventually;
-use crate::machines::Machines;
+use crate::fixture::machines::Machines;
 
 #[test]
 fn new_and_restarted_members_report_the_same_pushers() {

@@ -1,8 +1,8 @@
 //! Changes through one member reach all members.
 
+use crate::fixture::machines::Machines;
 use crate::fixture::post::{post, push_body};
 use crate::fixture::{fails, succeeds};
-use crate::machines::Machines;
 
 #[test]
 fn commit_through_any_member_reaches_all() {

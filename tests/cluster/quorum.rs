@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal;
 
+use crate::fixture::machines::Machines;
 use crate::fixture::{Options, eventually, fails, shortened, succeeds};
-use crate::machines::Machines;
 
 #[test]
 fn cluster_survives_losing_its_leader_which_later_catches_up() {

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use crate::fixture::machines::Machines;
 use crate::fixture::{Options, eventually, fails, shortened, succeeds};
-use crate::machines::Machines;
 
 fn is_learner(machines: &Machines, name: &str) -> bool {
     machines.members().iter().any(|member| member["name"] == name && member["role"] == "learner")

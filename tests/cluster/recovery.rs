@@ -3,9 +3,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use crate::fixture::machines::{Machines, column};
 use crate::fixture::{eventually, fails, succeeds, text};
 use crate::joint_push::push_both;
-use crate::machines::{Machines, column};
 
 #[test]
 fn members_command_shows_the_status_of_each_member() {

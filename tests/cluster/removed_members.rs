@@ -5,8 +5,8 @@ use std::process::Command;
 
 use nix::unistd::{User, geteuid};
 
+use crate::fixture::machines::Machines;
 use crate::fixture::{eventually, fails, scratch_dir, succeeds, text};
-use crate::machines::Machines;
 use crate::member_client::MemberClient;
 
 /// The paths of member requests, each with a plausible body.

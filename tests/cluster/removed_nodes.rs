@@ -1,7 +1,7 @@
 //! `DELETE /nodes/NAME`.
 
+use crate::fixture::machines::Machines;
 use crate::fixture::{Report, eventually};
-use crate::machines::Machines;
 
 #[test]
 fn node_is_removed_from_all_members() {

@@ -1,7 +1,7 @@
 //! `ecconfigd restore-settings`.
 
+use crate::fixture::machines::Machines;
 use crate::fixture::{fails, succeeds};
-use crate::machines::Machines;
 
 #[test]
 fn root_lifts_rules_that_lock_everybody_out() {

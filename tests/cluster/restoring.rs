@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::PathBuf;
 
+use crate::fixture::machines::Machines;
 use crate::fixture::{eventually, fails, succeeds};
-use crate::machines::Machines;
 
 fn state(machines: &Machines, number: usize) -> PathBuf {
     machines.all[number].root().join("var/ecconfigd")

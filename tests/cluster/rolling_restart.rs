@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
+use crate::fixture::machines::Machines;
 use crate::fixture::{eventually, scaled};
 use crate::load::{Load, LoadReport};
-use crate::machines::Machines;
 
 const SUBCLUSTERS: [&str; 4] = ["default", "north", "south", "west"];
 /// Ten times the duration of a leader change.

@@ -8,8 +8,8 @@ use ecconfigd_api::{
 };
 use serde_json::{Value, json};
 
+use crate::fixture::machines::Machines;
 use crate::fixture::{checked_json, eventually, succeeds};
-use crate::machines::Machines;
 
 const NODES: usize = 8;
 const ROLLOUT: &str = "/subclusters/default/rollout";

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use ecconfigd_base::time::{format_utc, unix_now};
 
+use crate::fixture::machines::Machines;
 use crate::fixture::{eventually, succeeds};
-use crate::machines::Machines;
 
 const CHANGES: i64 = 4;
 

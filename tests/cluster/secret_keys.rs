@@ -1,8 +1,8 @@
 //! The private keys for secrets reach every member, and are erased from every member.
 
+use crate::fixture::machines::Machines;
 use crate::fixture::secrets::{create_key, encrypt, files_containing, private_key, read_secret};
 use crate::fixture::{eventually, succeeds};
-use crate::machines::Machines;
 
 const KEYS: &str = "/subclusters/default/secret-keys";
 const SECRETS: &str = "/subclusters/default/secrets";

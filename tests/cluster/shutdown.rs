@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal;
 
+use crate::fixture::machines::Machines;
 use crate::fixture::scale::timeout;
 use crate::fixture::{Options, fails, succeeds};
-use crate::machines::Machines;
 
 #[test]
 fn leader_transfers_leadership_before_it_exits() {

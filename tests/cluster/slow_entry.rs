@@ -8,8 +8,8 @@ use nix::sys::signal::Signal;
 use nix::sys::stat::Mode;
 use nix::unistd::mkfifo;
 
+use crate::fixture::machines::Machines;
 use crate::fixture::{Clone, eventually, succeeds};
-use crate::machines::Machines;
 
 /// A push that one member cannot finish applying, because the reflog is a FIFO and opening it blocks.
 struct SlowPush {

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal;
 
+use crate::fixture::machines::{Machines, column};
 use crate::fixture::{Options, eventually, fails, shortened, succeeds, text};
-use crate::machines::{Machines, column};
 
 fn readyz(machines: &Machines, number: usize) -> (u16, String) {
     let reply = machines.curl(number, "/readyz").send();

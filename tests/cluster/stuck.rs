@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 
+use crate::fixture::machines::Machines;
 use crate::fixture::{eventually, fails, succeeds};
-use crate::machines::Machines;
 
 #[test]
 fn stuck_leader_does_not_block_the_cluster() {

@@ -1,7 +1,7 @@
 //! An import from Subversion is replicated as a log entry.
 
+use crate::fixture::machines::Machines;
 use crate::fixture::{Svn, fails, succeeds};
-use crate::machines::Machines;
 
 #[test]
 #[ignore = "needs Subversion"]

@@ -3,8 +3,8 @@
 use nix::sys::signal::Signal;
 use serde_json::json;
 
+use crate::fixture::machines::Machines;
 use crate::fixture::{Git, fails, succeeds};
-use crate::machines::Machines;
 
 #[test]
 fn token_works_and_ends_on_all_members_at_once_and_survives_a_recovery() {

@@ -1,7 +1,7 @@
 //! Witnesses, which vote but serve no clients.
 
+use crate::fixture::machines::{Machines, column};
 use crate::fixture::{eventually, fails, succeeds};
-use crate::machines::{Machines, column};
 
 fn cluster_with_witness() -> Machines {
     let mut machines = Machines::cluster(3);

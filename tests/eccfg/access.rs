@@ -3,8 +3,8 @@
 
 use serde_json::json;
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Server, checked_json, eventually, run_with_input, succeeds, text};
-use crate::machine::Machine;
 
 const WESTERNER: &str = "-u westerner -p secret";
 

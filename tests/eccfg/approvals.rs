@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Clone, Server, checked_json, fails, succeeds};
-use crate::machine::Machine;
 
 const SECOND: &str = "-u second -p secret";
 const THIRD: &str = "-u third.one -p secret";

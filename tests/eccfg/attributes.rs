@@ -5,7 +5,7 @@ use std::path::Path;
 use ecconfigd_base::skip::skip_test;
 
 use crate::fixture::Server;
-use crate::machine::Machine;
+use crate::fixture::machine::Machine;
 
 const NOTE: &str = "user.note";
 const ACL: &str = "system.posix_acl_access";

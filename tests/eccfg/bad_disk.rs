@@ -7,8 +7,8 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
+use crate::fixture::machine::{ECCFG, Machine};
 use crate::fixture::{Server, private_mounts};
-use crate::machine::{ECCFG, Machine};
 
 /// Bootstraps on a small disk and waits; then makes the disk fail, pulls, repairs it, and pulls
 /// again.

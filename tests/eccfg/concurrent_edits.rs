@@ -4,8 +4,8 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Clone, Server, text};
-use crate::machine::Machine;
 use crate::update_stages::{ATTEMPTS, StoppedProcess, UpdateStage};
 
 const LINES: &str = "1\n2\n3\n4\n5\n6\n7\n8\n9\n";

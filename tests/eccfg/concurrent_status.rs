@@ -8,8 +8,8 @@ use ecconfigd_base::skip::skip_test;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 
+use crate::fixture::machine::{ECCFG, Machine};
 use crate::fixture::{Server, eventually, succeeds};
-use crate::machine::{ECCFG, Machine};
 
 #[test]
 fn update_during_status_is_not_listed_as_a_local_change() {

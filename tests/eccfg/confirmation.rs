@@ -10,8 +10,8 @@ use std::process::{Command, Output};
 use std::thread;
 use std::time::Duration;
 
+use crate::fixture::machine::{HealthyPeer, Machine};
 use crate::fixture::{Clone, Random, Server, eventually, rounds, text};
-use crate::machine::{HealthyPeer, Machine};
 use crate::merge_like_git::random::RandomChoice;
 use crate::update_stages::{UpdateStage, WatchedProcess, without_timeout};
 

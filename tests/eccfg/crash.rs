@@ -14,8 +14,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Clone, Random, Server, rounds, succeeds, text};
-use crate::machine::Machine;
 use crate::update_stages::{
     ATTEMPTS, StoppedProcess, UpdateStage, WatchedProcess, inodes, without_timeout,
 };

@@ -11,7 +11,7 @@ use nix::sys::stat::Mode;
 use nix::unistd::mkfifo;
 
 use crate::fixture::Server;
-use crate::machine::Machine;
+use crate::fixture::machine::Machine;
 
 /// A description, a function that damages the `etc` directory, and text expected in the output of pull.
 type Damage = (&'static str, fn(&Path), &'static str);

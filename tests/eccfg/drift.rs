@@ -1,7 +1,7 @@
 //! Drift on one node is visible from the others. With `drift = restore`, the node reverts uncommitted changes.
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Server, eventually, text};
-use crate::machine::Machine;
 
 /// A node that has `a.conf` and `b.conf`, and these settings.
 fn node(settings: &str) -> (Server, Machine) {

@@ -1,8 +1,8 @@
 //! Failover when the first server responds but cannot serve the request.
 
 use crate::fake_server::{FakeServer, json, text};
+use crate::fixture::machine::Machine;
 use crate::fixture::{Server, eventually};
-use crate::machine::Machine;
 
 /// The responses of a witness, and of a server with unreadable repositories.
 fn failure_responses() -> [Vec<u8>; 2] {

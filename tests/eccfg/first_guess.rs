@@ -1,8 +1,8 @@
 //! Everyday tasks, typed the way a Subversion or git user would first guess. Each guess must either work or name the
 //! right command.
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Server, scratch_dir, text};
-use crate::machine::Machine;
 
 /// A machine with three revisions after the first, each changing a different line in `a.conf`.
 struct Site {

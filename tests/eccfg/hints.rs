@@ -1,7 +1,7 @@
 //! Provokes the common failures, runs the commands in their hints exactly as printed, and checks that they help.
 
+use crate::fixture::machine::{HealthyPeer, Machine};
 use crate::fixture::{Clone, Server, run_with_input, succeeds, text};
-use crate::machine::{HealthyPeer, Machine};
 
 /// A file with this content fails the checks that the tests install.
 const POISON: &str = "# poison\n";

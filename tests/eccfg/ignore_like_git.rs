@@ -5,8 +5,8 @@
 use std::collections::BTreeSet;
 use std::fs;
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Random, Server, setting};
-use crate::machine::Machine;
 
 const ROUNDS: u64 = 60;
 const NAMES: [&str; 7] = ["a", "b", "ab", "a.c", "b c", "[x]", "!a"];

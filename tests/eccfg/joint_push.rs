@@ -7,10 +7,10 @@ use ecconfigd_git::protocol::{JOINT_PUSH_TYPE, encode_joint_head};
 use ecconfigd_tls::NodePrivateKey;
 use git2::Oid;
 
+use crate::fixture::machine::Machine;
 use crate::fixture::pack::Pack;
 use crate::fixture::post::{post, push_body};
 use crate::fixture::{Server, eventually, succeeds};
-use crate::machine::Machine;
 use crate::node::{Node, address, quiet};
 
 const BOTH: [&str; 2] = ["default", "global"];

@@ -7,8 +7,8 @@ use std::process::Command;
 
 use ecconfigd_base::skip::skip_test;
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Server, respond_to_prompts, text};
-use crate::machine::Machine;
 
 /// A user's shell on a machine. It has no password in its environment.
 struct Shell<'a> {

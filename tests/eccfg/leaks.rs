@@ -14,8 +14,8 @@ use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Options, Report, Server, eventually, run_with_input, succeeds, text};
-use crate::machine::Machine;
 
 const MARKER: &str = "Hidden0marker0in0a0secret";
 /// Takes the same paths as the marker, but is not confidential. It proves that the searches work.

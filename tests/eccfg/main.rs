@@ -1,7 +1,7 @@
 //! Tests of eccfg with the real server.
 
-#[path = "../server/fixture/mod.rs"]
-#[allow(dead_code, unused_imports, reason = "shared with the server's tests")]
+#[path = "../fixture/mod.rs"]
+#[allow(dead_code, unused_imports, reason = "each suite uses a part")]
 mod fixture;
 
 mod access;
@@ -30,7 +30,6 @@ mod laptop;
 mod leaks;
 mod logins;
 mod lost_responses;
-mod machine;
 mod merge_like_git;
 mod momentum;
 mod node;

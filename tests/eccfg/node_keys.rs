@@ -5,8 +5,8 @@ use std::process::{Command, Stdio};
 
 use ecconfigd_base::skip::skip_test;
 
+use crate::fixture::machine::{ECCFG, Machine};
 use crate::fixture::{Options, Report, Server, eventually, run_with_input, succeeds};
-use crate::machine::{ECCFG, Machine};
 
 /// A machine with this node name, and without a working copy.
 fn machine(server: &Server, name: &str) -> Machine {

@@ -1,7 +1,7 @@
 //! How a node gets, repairs and protects the plaintexts of secrets.
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Server, text};
-use crate::machine::Machine;
 
 const PATH: &str = "default/a.key";
 

@@ -6,8 +6,8 @@ use std::process::Command;
 
 use ecconfigd_base::skip::skip_test;
 
+use crate::fixture::machine::{ECCFG, Machine};
 use crate::fixture::{Server, private_mounts, succeeds, text};
-use crate::machine::{ECCFG, Machine};
 
 /// Pushes a revision that changes two files, which forces a full swap.
 fn push_two_files(server: &Server, content: &str) {

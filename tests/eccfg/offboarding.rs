@@ -4,8 +4,8 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
+use crate::fixture::machine::{ECCFG, Machine};
 use crate::fixture::{Clone, Server, fails, run_with_input, succeeds};
-use crate::machine::{ECCFG, Machine};
 
 const CONTRACTOR: &str = "-u contractor -p secret";
 

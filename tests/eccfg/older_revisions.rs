@@ -3,8 +3,8 @@
 use std::fs;
 use std::process::Command;
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Options, Server, eventually, succeeds};
-use crate::machine::Machine;
 
 /// A machine with the newest revision, and its server after an old backup was restored.
 fn restored() -> (Machine, Server) {

@@ -8,8 +8,8 @@ use std::{fs, io, thread};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
+use crate::fixture::machine::{HealthyPeer, Machine};
 use crate::fixture::{Clone, Server, eventually, text};
-use crate::machine::{HealthyPeer, Machine};
 
 struct Site {
     server: Server,

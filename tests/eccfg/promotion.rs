@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Server, run_with_input, succeeds};
-use crate::machine::Machine;
 
 const FILE: &str = "default/limits.txt";
 const KEY: &str = "default/dkim/example.com.key";

@@ -3,8 +3,8 @@
 use ecconfigd_base::time::{format_utc, unix_now};
 use serde_json::json;
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Server, fails, succeeds};
-use crate::machine::Machine;
 use crate::scheduled::{SECOND, site};
 
 /// Commits a change that waits, and returns its ID.

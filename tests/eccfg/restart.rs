@@ -5,8 +5,8 @@ use std::os::unix::fs::symlink;
 use std::process::{Child, Command, Stdio};
 use std::sync::Mutex;
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Clone, Server, checked_json, eventually, succeeds};
-use crate::machine::Machine;
 
 const ROOT: &str = "default/ecelerity.conf";
 const NEEDED: &str = "SpoolBase (default/ecelerity.conf:18)";

@@ -4,10 +4,10 @@ use std::process::{Command, Output, Stdio};
 
 use ecconfigd_base::time::{format_utc, unix_now};
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{
     Clone, Options, Server, checked_json, eventually, scratch_dir, succeeds, text,
 };
-use crate::machine::Machine;
 use crate::update_stages::without_timeout;
 
 /// A server with three nodes in two waves: mta1, then the others. Their mail servers reject a configuration that

@@ -5,7 +5,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::PathBuf;
 
 use crate::fixture::Server;
-use crate::machine::Machine;
+use crate::fixture::machine::Machine;
 
 /// Proposes all local changes, and returns the name from the hint.
 #[track_caller]

@@ -3,8 +3,8 @@
 use ecconfigd_base::time::{format_utc, unix_now};
 use serde_json::{Value, json};
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Options, Server, checked_json, eventually, fails, succeeds};
-use crate::machine::Machine;
 
 pub const SECOND: &str = "-u second -p secret";
 

@@ -5,8 +5,8 @@ use std::process::{Command, Output, Stdio};
 
 use serde_json::{Value, json};
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Server, checked_json, on_terminal, text};
-use crate::machine::Machine;
 
 /// Parses all of standard output as one document, and checks a success or a proposal against its schema.
 #[track_caller]

@@ -3,9 +3,9 @@
 use std::fs;
 use std::process::Command;
 
+use crate::fixture::machine::Machine;
 use crate::fixture::secrets::create_key;
 use crate::fixture::{Server, fails, run_with_input, succeeds, text};
-use crate::machine::Machine;
 
 const KEY: &str = "default/dkim/example.com.key";
 

@@ -2,9 +2,9 @@
 
 use ecconfigd_momentum::include_path::WORKING_COPY;
 
+use crate::fixture::machine::Machine;
 use crate::fixture::secrets::encrypt;
 use crate::fixture::{Server, run_with_input, succeeds, text};
-use crate::machine::Machine;
 
 const MISMATCH: &str = "warning[wrong-key]: TLS_Certificate \"default/mail.crt\" does not match";
 

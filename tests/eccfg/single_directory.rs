@@ -3,8 +3,8 @@
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 
+use crate::fixture::machine::{HealthyPeer, Machine};
 use crate::fixture::{Clone, Server, succeeds, text};
-use crate::machine::{HealthyPeer, Machine};
 use crate::tree_check::check_with;
 use crate::update_stages::WatchedProcess;
 

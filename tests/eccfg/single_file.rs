@@ -6,8 +6,8 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Clone, Server, succeeds, text};
-use crate::machine::Machine;
 use crate::update_stages::{ATTEMPTS, StoppedProcess, UpdateStage};
 
 const LINES: &str = "1\n2\n3\n4\n5\n6\n7\n8\n9\n";

@@ -3,7 +3,7 @@
 use std::fs;
 
 use crate::fixture::Server;
-use crate::machine::Machine;
+use crate::fixture::machine::Machine;
 
 #[test]
 fn many_pulls_leave_few_packs_with_the_full_history() {

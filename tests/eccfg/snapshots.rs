@@ -5,7 +5,7 @@
 use std::fmt::Write;
 
 use crate::fixture::Server;
-use crate::machine::{HealthyPeer, Machine};
+use crate::fixture::machine::{HealthyPeer, Machine};
 
 /// Commands run on one machine, with their output.
 struct Transcript<'a> {

@@ -108,7 +108,7 @@ impl Site {
 
     /// Registers a new node with a join token.
     fn node(&self, join_token: &str, name: &str, subcluster: &str) -> Theft {
-        let machine = crate::machine::Machine::new(&self.server);
+        let machine = crate::fixture::machine::Machine::new(&self.server);
         machine.bootstrap(&format!(
             "--token {join_token} --node-name {name} --clustername {subcluster}"
         ));

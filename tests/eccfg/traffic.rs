@@ -2,8 +2,8 @@
 
 use std::fs;
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Server, checked_json, eventually, succeeds};
-use crate::machine::Machine;
 
 #[test]
 fn failed_reading_is_shown_and_does_not_affect_an_update() {

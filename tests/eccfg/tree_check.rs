@@ -5,8 +5,8 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::os::unix::net::UnixDatagram;
 use std::process::Command;
 
+use crate::fixture::machine::{ECCFG, HealthyPeer, Machine};
 use crate::fixture::{Clone, Server, private_mounts, scaled, scratch_dir, shortened, text};
-use crate::machine::{ECCFG, HealthyPeer, Machine};
 
 /// Configures a check that rejects files containing `broken`, plus further settings.
 pub fn check_with(machine: &Machine, command: &str, settings: &str) {

@@ -2,8 +2,8 @@
 
 use std::fs;
 
+use crate::fixture::machine::{HealthyPeer, Machine};
 use crate::fixture::{Server, text};
-use crate::machine::{HealthyPeer, Machine};
 use crate::tree_check::check_with;
 use crate::update_stages::WatchedProcess;
 

@@ -18,8 +18,8 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 
 use crate::fake_server::{FakeServer, json};
+use crate::fixture::machine::Machine;
 use crate::fixture::{Server, eventually, scratch_dir, succeeds};
-use crate::machine::Machine;
 use crate::node::{Node, address};
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);

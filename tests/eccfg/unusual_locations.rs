@@ -6,8 +6,8 @@ use std::process::Command;
 
 use ecconfigd_base::skip::skip_test;
 
+use crate::fixture::machine::{ECCFG, Machine};
 use crate::fixture::{Server, private_mounts, succeeds, text};
-use crate::machine::{ECCFG, Machine};
 
 #[test]
 fn mount_point_is_rejected_with_advice() {

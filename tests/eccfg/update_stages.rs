@@ -13,7 +13,7 @@ use nix::sys::signal::kill;
 use nix::unistd::Pid;
 
 use crate::fixture::TIMEOUT;
-use crate::machine::{ECCFG, Machine};
+use crate::fixture::machine::{ECCFG, Machine};
 
 /// The file whose swap is detected in a single-file update.
 pub const ONE: &str = "one.conf";

@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::process::Command;
 
+use crate::fixture::machine::{ECCFG, Machine};
 use crate::fixture::{BINARY, Server, succeeds};
-use crate::machine::{ECCFG, Machine};
 
 const NUMBER: &str = env!("CARGO_PKG_VERSION");
 

@@ -1,6 +1,8 @@
 //! End-to-end tests of the server, with the real binary, git and curl. Each file covers one topic. They form a single
 //! test binary, to save link time.
 
+#[path = "../fixture/mod.rs"]
+#[allow(dead_code, unused_imports, reason = "each suite uses a part")]
 mod fixture;
 
 mod accounts;

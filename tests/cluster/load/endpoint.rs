@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use headers::Authorization;
 use headers::authorization::Credentials;
 
+use crate::fixture::machines::Machines;
 use crate::fixture::{Raw, Reply};
-use crate::machines::Machines;
 
 /// A member as clients see it.
 pub(super) struct Endpoint {

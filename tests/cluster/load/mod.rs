@@ -15,7 +15,7 @@ use reader::Reader;
 pub use report::LoadReport;
 
 use crate::fixture::eventually;
-use crate::machines::Machines;
+use crate::fixture::machines::Machines;
 
 /// The file that the clients write and read.
 const FILE: &str = "load.conf";

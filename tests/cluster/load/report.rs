@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use super::FILE;
 use super::pusher::Pusher;
 use super::reader::Reader;
-use crate::machines::Machines;
+use crate::fixture::machines::Machines;
 
 #[derive(Clone, Copy)]
 pub(super) struct Commit {

@@ -1,7 +1,7 @@
 //! `eccfg add`.
 
 use crate::fixture::Server;
-use crate::machine::Machine;
+use crate::fixture::machine::Machine;
 
 #[test]
 fn added_file_is_committed_without_a_prompt() {

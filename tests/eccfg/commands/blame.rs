@@ -1,7 +1,7 @@
 //! `eccfg blame`.
 
 use crate::fixture::Server;
-use crate::machine::Machine;
+use crate::fixture::machine::Machine;
 
 #[test]
 fn blame_follows_renames_and_marks_local_changes() {

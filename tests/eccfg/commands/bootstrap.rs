@@ -7,8 +7,8 @@ use std::process::{Command, Stdio};
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
+use crate::fixture::machine::{ECCFG, Machine};
 use crate::fixture::{BINARY, Server, scratch_dir, succeeds};
-use crate::machine::{ECCFG, Machine};
 
 #[test]
 fn bootstrap_creates_and_lists_every_directory_and_file() {

@@ -1,7 +1,7 @@
 //! `eccfg cat`.
 
 use crate::fixture::Server;
-use crate::machine::Machine;
+use crate::fixture::machine::Machine;
 
 #[test]
 fn cat_prints_a_file_at_any_revision() {

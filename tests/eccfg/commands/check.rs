@@ -3,7 +3,7 @@
 use std::fs;
 
 use crate::fixture::Server;
-use crate::machine::Machine;
+use crate::fixture::machine::Machine;
 
 /// A stanza without its closing brace.
 const UNCLOSED: &str =

@@ -1,7 +1,7 @@
 //! `eccfg clone` and `eccfg overlay`.
 
 use crate::fixture::Server;
-use crate::machine::Machine;
+use crate::fixture::machine::Machine;
 
 #[test]
 fn clone_creates_an_exact_copy_in_one_commit() {

@@ -4,8 +4,8 @@ use std::fs::{self, Permissions};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{PermissionsExt, symlink};
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Server, succeeds};
-use crate::machine::Machine;
 
 /// Removes the last line, which says when this node loads the commit.
 #[track_caller]

@@ -2,8 +2,8 @@
 
 use std::process::Command;
 
+use crate::fixture::machine::{ECCFG, Machine};
 use crate::fixture::{Server, succeeds};
-use crate::machine::{ECCFG, Machine};
 
 #[test]
 fn revisions_files_subclusters_and_nodes_are_completed() {

@@ -1,7 +1,7 @@
 //! `eccfg cp`.
 
 use crate::fixture::Server;
-use crate::machine::Machine;
+use crate::fixture::machine::Machine;
 
 #[test]
 fn copy_keeps_the_history_of_its_source() {

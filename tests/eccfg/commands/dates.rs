@@ -1,7 +1,7 @@
 //! Dates as filters and as revisions.
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Clone, Server};
-use crate::machine::Machine;
 
 /// Imports a revision from noon of this day.
 fn import_on(server: &Server, day: &str, subcluster: &str, path: &str, content: &str) {

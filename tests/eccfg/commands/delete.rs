@@ -1,7 +1,7 @@
 //! `eccfg delete`.
 
 use crate::fixture::Server;
-use crate::machine::Machine;
+use crate::fixture::machine::Machine;
 
 #[test]
 fn deletion_is_committed_without_a_prompt() {

@@ -2,8 +2,8 @@
 
 use std::os::unix::fs::symlink;
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Server, checked_json, succeeds};
-use crate::machine::Machine;
 
 #[test]
 fn output_matches_git_diff() {

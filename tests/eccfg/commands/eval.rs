@@ -4,8 +4,8 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Server, checked_json, succeeds, text};
-use crate::machine::Machine;
 
 const GUIDE: &str = include_str!("../../../docs/effective.md");
 

@@ -1,7 +1,7 @@
 //! `eccfg grep`.
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Server, succeeds};
-use crate::machine::Machine;
 
 #[test]
 fn committed_lines_are_found_and_every_empty_result_is_explained() {

@@ -1,7 +1,7 @@
 //! `eccfg info`.
 
 use crate::fixture::Server;
-use crate::machine::Machine;
+use crate::fixture::machine::Machine;
 
 #[test]
 fn info_prints_the_lines_of_svn_info() {

@@ -1,7 +1,7 @@
 //! `--format json`.
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Server, checked_json};
-use crate::machine::Machine;
 
 #[test]
 fn json_output_matches_the_schemas() {

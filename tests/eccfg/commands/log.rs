@@ -2,8 +2,8 @@
 
 use std::process::Command;
 
+use crate::fixture::machine::{ECCFG, Machine};
 use crate::fixture::{Server, on_terminal, succeeds};
-use crate::machine::{ECCFG, Machine};
 
 #[test]
 fn log_shows_author_date_paths_and_message() {

@@ -1,7 +1,7 @@
 //! `eccfg ls`.
 
 use crate::fixture::Server;
-use crate::machine::Machine;
+use crate::fixture::machine::Machine;
 
 #[test]
 fn directories_are_listed_at_any_revision() {

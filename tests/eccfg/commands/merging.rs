@@ -2,8 +2,8 @@
 
 use std::fs;
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Clone, Server, succeeds};
-use crate::machine::Machine;
 
 const LINES: &str = "1\n2\n3\n4\n5\n6\n7\n8\n9\n";
 

@@ -1,7 +1,7 @@
 //! `eccfg mv`.
 
 use crate::fixture::Server;
-use crate::machine::Machine;
+use crate::fixture::machine::Machine;
 
 #[test]
 fn files_and_directories_are_renamed_and_keep_their_history() {

@@ -1,7 +1,7 @@
 //! `eccfg nodes`.
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Server, checked_json, text};
-use crate::machine::Machine;
 
 const HEADING: [&str; 6] = ["NODE", "SUBCLUSTER", "REVISION", "GLOBAL", "SEEN", "STATE"];
 

@@ -1,7 +1,7 @@
 //! `eccfg nodes` shows the local changes of a node.
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Server, text};
-use crate::machine::Machine;
 
 #[test]
 fn local_edits_are_shown_until_they_are_reverted() {

@@ -2,8 +2,8 @@
 
 use std::process::Stdio;
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Server, text};
-use crate::machine::Machine;
 
 #[test]
 fn returns_when_the_last_node_runs_the_revision() {

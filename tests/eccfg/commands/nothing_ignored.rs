@@ -2,8 +2,8 @@
 
 use ecconfigd_base::help::{EXAMPLES, section};
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Server, text};
-use crate::machine::Machine;
 
 /// The global options that may be part of an alias, each with a value if it takes one.
 const ACCEPTED_EVERYWHERE: [&str; 8] = [

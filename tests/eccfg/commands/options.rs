@@ -3,8 +3,8 @@
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Server, succeeds, text};
-use crate::machine::Machine;
 
 #[test]
 fn options_can_be_abbreviated_and_have_one_hyphen() {

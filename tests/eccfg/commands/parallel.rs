@@ -7,7 +7,7 @@ use std::process::Stdio;
 use nix::fcntl::{Flock, FlockArg};
 
 use crate::fixture::Server;
-use crate::machine::Machine;
+use crate::fixture::machine::Machine;
 
 #[test]
 fn second_command_reports_that_it_is_waiting() {

@@ -1,7 +1,7 @@
 //! `eccfg passwd`
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Server, run_with_input, succeeds, text};
-use crate::machine::Machine;
 
 #[test]
 fn passwd_changes_the_password_of_the_logged_in_account() {

@@ -4,8 +4,8 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
+use crate::fixture::machine::{ECCFG, Machine};
 use crate::fixture::{Server, text};
-use crate::machine::{ECCFG, Machine};
 
 #[test]
 fn password_is_prompted_for_once_and_not_echoed() {

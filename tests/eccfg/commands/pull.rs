@@ -4,8 +4,8 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::process::Command;
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Server, succeeds, text};
-use crate::machine::Machine;
 
 #[test]
 fn up_to_date_pull_prints_ok_and_records_only_the_time_of_its_health_check() {

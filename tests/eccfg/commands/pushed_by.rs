@@ -2,8 +2,8 @@
 
 use serde_json::json;
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Reply, Server, checked_json, eventually, succeeds, text};
-use crate::machine::Machine;
 
 #[test]
 fn pushing_account_is_shown_wherever_the_author_is() {

@@ -2,8 +2,8 @@
 
 use std::fs;
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Server, SvnDump, succeeds, text};
-use crate::machine::Machine;
 
 #[test]
 fn put_commits_a_file_only_if_it_differs() {

@@ -3,8 +3,8 @@
 use std::fs::{self, File};
 use std::process::{Command, Output};
 
+use crate::fixture::machine::{HealthyPeer, Machine};
 use crate::fixture::{Server, eventually, text};
-use crate::machine::{HealthyPeer, Machine};
 
 /// Pushes a new revision and pulls it with this reload command.
 fn pull(server: &Server, machine: &Machine, reload: Option<&str>) -> Output {

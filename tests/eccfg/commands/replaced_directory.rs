@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use crate::fixture::Server;
-use crate::machine::{ECCFG, Machine};
+use crate::fixture::machine::{ECCFG, Machine};
 
 /// Runs shell commands in a directory of the working copy, with `eccfg` defined as a function.
 fn in_directory(machine: &Machine, directory: &str, commands: &str) -> String {

@@ -1,7 +1,7 @@
 //! `eccfg resolve`.
 
 use crate::fixture::Server;
-use crate::machine::Machine;
+use crate::fixture::machine::Machine;
 
 #[test]
 fn resolved_file_is_an_ordinary_change() {

@@ -1,7 +1,7 @@
 //! `eccfg restore`.
 
 use crate::fixture::Server;
-use crate::machine::Machine;
+use crate::fixture::machine::Machine;
 
 #[test]
 fn deleted_file_is_restored() {

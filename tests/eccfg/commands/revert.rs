@@ -2,8 +2,8 @@
 
 use std::fs;
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Server, text};
-use crate::machine::Machine;
 
 #[test]
 fn changes_and_deletions_are_undone() {

@@ -2,8 +2,8 @@
 
 use serde_json::json;
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Server, fails, succeeds};
-use crate::machine::Machine;
 
 const QUESTION: &str = "Undo these changes? (y/n) ";
 

@@ -1,7 +1,7 @@
 //! `--wc DIRECTORY` limits a command to a directory inside the working copy.
 
 use crate::fixture::Server;
-use crate::machine::Machine;
+use crate::fixture::machine::Machine;
 
 #[test]
 fn only_changes_in_the_directory_are_shown_and_committed() {

@@ -1,7 +1,7 @@
 //! `eccfg status`.
 
 use crate::fixture::Server;
-use crate::machine::Machine;
+use crate::fixture::machine::Machine;
 
 #[test]
 fn each_kind_of_change_has_a_status_letter() {

@@ -2,8 +2,8 @@
 
 use std::os::unix::fs::PermissionsExt;
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Server, run_with_input, text};
-use crate::machine::Machine;
 
 #[test]
 fn password_is_read_from_stdin_and_stored_privately() {

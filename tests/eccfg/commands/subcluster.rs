@@ -1,7 +1,7 @@
 //! `eccfg subcluster`.
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Server, text};
-use crate::machine::Machine;
 
 #[test]
 fn subclusters_can_be_created_copied_and_listed() {

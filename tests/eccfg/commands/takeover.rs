@@ -2,8 +2,8 @@
 
 use std::fs;
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Server, Svn, succeeds};
-use crate::machine::Machine;
 
 const HISTORY: &str = "cd boot/default; mkdir empty; ln -s a.conf link
     for n in b c d; do echo \"# $n\" >$n.conf; done; echo '# $Id$' >k.conf; ci; svn ps svn:keywords Id k.conf; ci";

@@ -3,8 +3,8 @@
 
 use md5::{Digest, Md5};
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Server, SvnDump, succeeds};
-use crate::machine::Machine;
 
 const URL: &str = "https://manager:2027/config/west/boot";
 

@@ -2,8 +2,8 @@
 
 use std::fs;
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Options, Server};
-use crate::machine::Machine;
 
 #[test]
 fn unknown_key_is_rejected_until_it_is_trusted() {

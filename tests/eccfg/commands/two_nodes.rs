@@ -1,7 +1,7 @@
 //! Two nodes that edit, commit and pull, following the walkthrough in the manual.
 
 use crate::fixture::Server;
-use crate::machine::Machine;
+use crate::fixture::machine::Machine;
 
 #[test]
 fn two_nodes_share_a_configuration() {

@@ -1,7 +1,7 @@
 //! Validation in `eccfg commit`, and the ways to override it.
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Server, eventually, text};
-use crate::machine::Machine;
 
 const UNCLOSED: &str = "ESMTP_Listener {\n  Enable = true\n";
 

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
+use crate::fixture::machine::{ECCFG, HealthyPeer, Machine};
 use crate::fixture::{Options, Server, eventually};
-use crate::machine::{ECCFG, HealthyPeer, Machine};
 
 #[test]
 fn each_commit_is_pulled_and_reloaded_automatically() {

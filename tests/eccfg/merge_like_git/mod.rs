@@ -16,8 +16,8 @@ use std::process::Command;
 use self::random::RandomChoice;
 use self::reference::{GitMerge, Reference};
 use self::tree::{File, PLAIN, Tree, edit, obstructs, on_disk};
+use crate::fixture::machine::Machine;
 use crate::fixture::{Random, Server, rounds, succeeds, text};
-use crate::machine::Machine;
 
 /// Fixed, so that only a code change can fail the test. Its first rounds include content and name conflicts.
 const SEED: u64 = 3;

@@ -9,8 +9,8 @@ use std::process::Command;
 use serde_json::Value;
 
 use super::{MAIN, MomentumNode, STATS_SCRIPT};
+use crate::fixture::machine::{ECCFG, Machine};
 use crate::fixture::{Server, reserve_port, succeeds, text};
-use crate::machine::{ECCFG, Machine};
 
 fn main_file() -> String {
     let smtp = reserve_port();

@@ -8,8 +8,8 @@ use std::io::{BufRead, BufReader};
 use std::net::TcpStream;
 use std::process::{Child, Command, Output, Stdio};
 
+use crate::fixture::machine::Machine;
 use crate::fixture::{Server, succeeds};
-use crate::machine::Machine;
 
 const SIMULATOR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/simulated-momentum");
 const MAIN: &str = "default/ecelerity.conf";

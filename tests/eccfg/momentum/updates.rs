@@ -1,8 +1,8 @@
 //! Updates of a node, with the behavior that the vendor's manuals warn of.
 
 use super::{MAIN, MomentumNode, STATS_SCRIPT, is_listening};
+use crate::fixture::machine::HealthyPeer;
 use crate::fixture::{Server, checked_json, eventually, reserve_port, succeeds, text};
-use crate::machine::HealthyPeer;
 
 const RELOAD: &str = "config reload";
 

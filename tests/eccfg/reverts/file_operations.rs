@@ -10,8 +10,8 @@ use std::process::Command;
 use ecconfigd_base::skip::skip_test;
 
 use super::{Site, WAVES};
+use crate::fixture::machine::{ECCFG, HealthyPeer};
 use crate::fixture::{Random, scaled, succeeds, text};
-use crate::machine::{ECCFG, HealthyPeer};
 
 /// The system calls that open or change files.
 const CALLS: &str = "/^(open|write|pwrite|copy_file|f?sync|fdatasync|rename|link|unlink|mkdir|rmdir|f?chmod|f?chown|utime)";

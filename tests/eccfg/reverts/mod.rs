@@ -5,8 +5,8 @@ mod file_operations;
 use std::fs;
 use std::process::{Command, Output};
 
+use crate::fixture::machine::{ECCFG, HealthyPeer, Machine};
 use crate::fixture::{Clone, Server, eventually, private_mounts, succeeds, text};
-use crate::machine::{ECCFG, HealthyPeer, Machine};
 
 const WAVES: &str = "rollout { waves = ( \"100%\" ) bake = 600 }";
 const KILL_AGENT: &str = "kill -KILL $AGENT";
