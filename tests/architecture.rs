@@ -329,9 +329,13 @@ fn every_path_on_the_architecture_page_exists() {
     }
 }
 
-/// The faults themselves take too long for every run, so nothing else would notice that one tests nothing.
+/// Otherwise nothing would run that suite.
 #[test]
-fn every_fault_for_the_simulation_matches_the_sources() {
-    let output = Command::new("tests/simulation/faults").arg("--check").output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+fn every_suite_that_cargo_test_leaves_out_is_in_the_alias() {
+    let alias = include_str!("../.cargo/config.toml");
+    let targets = include_str!("../Cargo.toml").split("[[test]]\nname = \"").skip(1);
+    for target in targets {
+        let (name, _) = target.split_once('"').unwrap();
+        assert!(alias.contains(&format!("--test {name}")), "add {name} to `cargo end-to-end`");
+    }
 }

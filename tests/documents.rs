@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use clap::error::ErrorKind;
-use ecconfigd_base::skip::skip_test;
 
 #[path = "../examples/documents/commands.rs"]
 mod commands;
@@ -449,20 +448,6 @@ fn eccfg_command(line: &str) -> Option<String> {
     match words.next().filter(is_command)? {
         "subcluster" => Some(format!("subcluster {}", words.next().filter(is_command)?)),
         command => Some(command.to_owned()),
-    }
-}
-
-#[test]
-fn manual_pages_render_without_groff_warnings() {
-    if Command::new("groff").arg("--version").output().is_err() {
-        return skip_test("groff is not installed");
-    }
-    let dir = tempfile::tempdir().unwrap();
-    for (command, handwritten) in commands::all() {
-        let file = dir.path().join(command.get_name());
-        fs::write(&file, page::page(command, handwritten).unwrap()).unwrap();
-        let groff = Command::new("groff").args(["-ww", "-man", "-Tutf8", "-z"]).arg(&file).output();
-        assert_eq!(String::from_utf8(groff.unwrap().stderr).unwrap(), "");
     }
 }
 

@@ -5,19 +5,6 @@ use crate::fixture::post::{post, push_body};
 use crate::fixture::{fails, succeeds};
 
 #[test]
-fn commit_through_any_member_reaches_all() {
-    let machines = Machines::cluster(3);
-    for number in 0..3 {
-        let content = format!("through {number}\n");
-        succeeds(machines.push(number, "default", "some.conf", &content));
-        for reader in 0..3 {
-            assert_eq!(machines.read(reader, "default/boot/some.conf"), content, "at {reader}");
-        }
-    }
-    machines.assert_same("default");
-}
-
-#[test]
 fn second_commit_on_the_same_revision_is_rejected() {
     let machines = Machines::cluster(3);
     let clones: Vec<_> = (0..2).map(|n| machines.git(n).clone_of("default")).collect();
@@ -30,20 +17,6 @@ fn second_commit_on_the_same_revision_is_rejected() {
     succeeds(clones[1].git(&["pull", "--rebase"]));
     succeeds(clones[1].git(&["push"]));
     machines.assert_same("default");
-}
-
-#[test]
-fn new_subcluster_is_created_on_every_member() {
-    let machines = Machines::cluster(3);
-    assert_eq!(machines.curl(1, "/subclusters/west").method("PUT").status, 201);
-    machines.catch_up(2);
-    succeeds(machines.push(2, "west", "some.conf", "west\n"));
-    machines.catch_up(0);
-    let body = r#"{"to":"east","history":true}"#;
-    assert_eq!(machines.curl(0, "/subclusters/west/copy").json("POST", body).status, 201);
-    assert_eq!(machines.read(1, "east/boot/some.conf"), "west\n");
-    machines.assert_same("west");
-    machines.assert_same("east");
 }
 
 #[test]

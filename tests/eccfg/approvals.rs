@@ -2,61 +2,10 @@
 
 use serde_json::{Value, json};
 
-use crate::fixture::machine::Machine;
+use crate::fixture::approvals::{SECOND, propose, site};
 use crate::fixture::{Clone, Server, checked_json, fails, succeeds};
 
-const SECOND: &str = "-u second -p secret";
 const THIRD: &str = "-u third.one -p secret";
-
-/// A server with these rules and two more administrators, and a node.
-fn site(rules: &str) -> (Server, Machine) {
-    let server = Server::start();
-    for name in ["second", "third.one"] {
-        let create = ["passwd", "--create", "--force", "--role", "administrator", name];
-        succeeds(server.ecconfigd(&create, "secret\n"));
-    }
-    let server = server.restart();
-    server.git().clone_of("global").push_file("ecconfigd.conf", format!("{rules}\n"));
-    let node = Machine::of(&server);
-    (server, node)
-}
-
-/// Runs a command that creates proposals, and returns their names.
-#[track_caller]
-fn propose(node: &Machine, command: &str) -> Vec<String> {
-    let printed = node.fails(11, command);
-    printed.split("eccfg approve ").skip(1).map(|rest| rest[..7].to_owned()).collect()
-}
-
-#[test]
-fn commit_becomes_a_proposal_that_only_another_administrator_can_approve() {
-    let (server, node) = site("approval { paths = ( \"relay/*\" ) }");
-    node.commit_file("free.txt", "free\n");
-    node.write("relay/a.txt", "new \x1b[2J\n");
-    let name = &propose(&node, "commit --add-all -m 'New relay'")[0];
-    let table = node.ok("changes");
-    assert!(table.contains("default     unapproved  admin  New relay\n"), "{table}");
-    assert!(table.ends_with(&format!("{name}: has 0 of 1 approvals\n")), "{table}");
-    assert_eq!(node.ok("proposals"), table);
-    let listed = checked_json("eccfg proposals", &node.ok("proposals --format json"));
-    assert!(node.fails(1, &format!("approve {name}")).contains("admin is an author"));
-    let by_node = server.curl_as("ecuser", &format!("/subclusters/default/proposals/{name}"));
-    assert_eq!(by_node.json("POST", json!({ "commit": listed[0]["commit"] })).status, 403);
-    let approve = format!("{SECOND} approve {name}");
-    let (code, shown) = node.interact(&approve, &[("Approve this proposal? (y/n) ", "n")]);
-    assert!(code == Some(1) && shown.contains("+new ") && !shown.contains("\x1b[2J"), "{shown}");
-    assert_eq!(server.revision("default"), 2);
-
-    let approved = node.run(&approve);
-    assert!(String::from_utf8_lossy(&approved.stderr).contains("relay/a.txt contains control"));
-    assert!(succeeds(approved).ends_with("Committed revision 3 of default.\n"));
-    assert_eq!(server.bare("default", &["branch"]), "* boot\n");
-    server.wait_for_log(&format!("admin created proposal {name} for default"));
-    server.wait_for_log(&format!("approved proposal {name} for default"));
-    node.ok("pull");
-    node.assert_clean();
-    assert!(node.ok("log -l 1").contains("| admin, approved by second |"));
-}
 
 #[test]
 fn proposal_shows_its_effective_changes_after_the_patch() {

@@ -8,8 +8,8 @@ use ecconfigd_client::{Error, Remote};
 use ecconfigd_momentum::Address;
 
 use crate::fake_server::{FakeServer, json, listen};
+use crate::fixture::node::{Node, address};
 use crate::fixture::{Options, Server, reserve_port};
-use crate::node::{Node, address};
 
 /// Connects to these servers and returns the expected error.
 #[track_caller]

@@ -7,8 +7,8 @@ use ecconfigd_client::{Credentials, Error, TransferProgress};
 use git2::Oid;
 
 use crate::fake_server::{FakeServer, json, response, text};
+use crate::fixture::node::{Node, quiet, tip};
 use crate::fixture::{Server, post, succeeds};
-use crate::node::{Node, quiet, tip};
 
 /// Sends a request to this server and returns the expected error.
 #[track_caller]

@@ -14,7 +14,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 
-use crate::node::Node;
+use crate::fixture::node::Node;
 
 pub struct FakeServer {
     pub address: Address,

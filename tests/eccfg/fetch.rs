@@ -7,8 +7,8 @@ use ecconfigd_client::{Error, TransferProgress};
 use git2::Oid;
 
 use crate::fake_server::{FakeServer, response};
+use crate::fixture::node::{Node, fsck, quiet, tip};
 use crate::fixture::{Server, post};
-use crate::node::{Node, fsck, quiet, tip};
 
 #[test]
 fn empty_repository_gets_the_full_history() {

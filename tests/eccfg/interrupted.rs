@@ -10,8 +10,8 @@ use ecconfigd_client::{Credentials, Error, TransferProgress};
 use ecconfigd_tls::fingerprint;
 
 use crate::fake_server::{FakeServer, response};
+use crate::fixture::node::{Node, fsck, quiet, tip};
 use crate::fixture::{Options, Server, eventually};
-use crate::node::{Node, fsck, quiet, tip};
 
 /// Larger than the socket buffers.
 const LARGE_FILE_BYTES: usize = 16 << 20;

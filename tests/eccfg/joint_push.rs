@@ -8,10 +8,10 @@ use ecconfigd_tls::NodePrivateKey;
 use git2::Oid;
 
 use crate::fixture::machine::Machine;
+use crate::fixture::node::{Node, address, quiet};
 use crate::fixture::pack::Pack;
 use crate::fixture::post::{post, push_body};
 use crate::fixture::{Server, eventually, succeeds};
-use crate::node::{Node, address, quiet};
 
 const BOTH: [&str; 2] = ["default", "global"];
 

@@ -7,8 +7,8 @@ use git2::Oid;
 use hyper::Method;
 
 use crate::fake_server::{FakeServer, response};
+use crate::fixture::node::{Node, quiet};
 use crate::fixture::post::lines;
-use crate::node::{Node, quiet};
 
 const REFS: &str = "application/x-git-upload-pack-result";
 const REPORT: &str = "application/x-git-receive-pack-result";

@@ -3,7 +3,7 @@
 use ecconfigd_client::{Error, TransferProgress};
 
 use crate::fixture::Server;
-use crate::node::{Node, quiet, tip};
+use crate::fixture::node::{Node, quiet, tip};
 
 #[test]
 fn commit_becomes_the_next_revision() {

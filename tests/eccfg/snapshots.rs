@@ -117,7 +117,7 @@ fn pull_conflicts_and_failures() {
 #[test]
 fn effective_values() {
     let server = Server::start_without_validation();
-    let machine = crate::commands::eval::node_with_files_of_the_guide(&server);
+    let machine = crate::fixture::effective_page::node_with_files_of_the_guide(&server);
     machine.write(
         "mta1/node.conf",
         "# mta1/node.conf\nRetry_Interval = 600\nMessage_Expiration = 7200\n\

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::fake_server::{FakeServer, response};
 use crate::fixture::Server;
-use crate::node::{Node, quiet, tip};
+use crate::fixture::node::{Node, quiet, tip};
 
 #[test]
 fn heads_are_fetched_in_one_request() {

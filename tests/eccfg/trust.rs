@@ -19,8 +19,8 @@ use rustls::pki_types::pem::PemObject;
 
 use crate::fake_server::{FakeServer, json};
 use crate::fixture::machine::Machine;
+use crate::fixture::node::{Node, address};
 use crate::fixture::{Server, eventually, scratch_dir, succeeds};
-use crate::node::{Node, address};
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 

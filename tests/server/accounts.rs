@@ -3,7 +3,7 @@
 use std::fs;
 use std::io::{Read, Write};
 use std::os::unix::fs::symlink;
-use std::process::{ExitStatus, Output, Stdio};
+use std::process::{ExitStatus, Stdio};
 use std::time::Instant;
 
 use argon2::{Argon2, PasswordHasher};
@@ -11,33 +11,11 @@ use headers::Authorization;
 use headers::authorization::Credentials;
 use serde_json::json;
 
+use crate::fixture::passwords::{login, passwd};
 use crate::fixture::{
-    BINARY, Options, Raw, Reply, Server, eventually, fails, on_terminal, respond_to_prompts,
-    succeeds, text,
+    BINARY, Options, Raw, Server, eventually, fails, on_terminal, respond_to_prompts, succeeds,
+    text,
 };
-
-#[test]
-fn new_account_works_immediately() {
-    let server = Server::start_with_real_accounts();
-    for name in ["editor", "viewer", "x"] {
-        assert_eq!(login(&server, name, "secret").status, 401);
-        succeeds(passwd(&server, &[name], "secret\n"));
-        assert_eq!(login(&server, name, "secret").status, 200);
-    }
-}
-
-#[test]
-fn new_password_replaces_the_old_one_immediately() {
-    let server = Server::start_with_real_accounts();
-    let mut old = server.password("admin");
-    for new in ["first", "second", "third"] {
-        assert_eq!(login(&server, "admin", &old).status, 200);
-        succeeds(passwd(&server, &["admin"], new));
-        assert_eq!(login(&server, "admin", new).status, 200);
-        eventually("the old password is rejected", || login(&server, "admin", &old).status == 401);
-        old = new.into();
-    }
-}
 
 #[test]
 fn password_is_the_first_line_of_stdin() {
@@ -208,20 +186,6 @@ fn users_lists_names_roles_and_last_logins() {
 }
 
 #[test]
-fn deleted_account_is_rejected_immediately() {
-    let server = Server::start_with_real_accounts();
-    succeeds(passwd(&server, &["editor"], "secret"));
-    assert_eq!(login(&server, "editor", "secret").status, 200);
-    succeeds(server.ecconfigd(&["users", "delete", "editor"], ""));
-    eventually("the account is rejected", || login(&server, "editor", "secret").status == 401);
-    assert!(!succeeds(server.ecconfigd(&["users"], "")).contains("editor"));
-
-    let again = server.ecconfigd(&["users", "delete", "editor"], "");
-    assert_eq!(again.status.code(), Some(64));
-    assert!(text(&again).contains("account \"editor\" does not exist"));
-}
-
-#[test]
 fn request_in_flight_fails_when_its_account_is_deleted() {
     let server = Server::start_with_real_accounts();
     for request in [
@@ -311,49 +275,6 @@ fn passwd_changes_the_role_only_if_one_is_given() {
 }
 
 #[test]
-fn reader_can_read_everything_but_not_write() {
-    let server = Server::start_with_real_accounts();
-    succeeds(passwd(&server, &["editor", "--role", "reader"], "secret"));
-    let git = server.git().at(format!("https://editor:secret@{}/config", server.address));
-    for subcluster in ["default", "global"] {
-        let clone = git.clone_of(subcluster);
-        clone.commit("Not allowed");
-        for branch in ["boot", "running", "topic"] {
-            let printed = fails(clone.git(&["push", "origin", &format!("HEAD:{branch}")]));
-            assert!(printed.contains("403"), "{printed}");
-        }
-    }
-    let reply = server
-        .curl_anonymous("/config/default/git-receive-pack")
-        .args(["--user", "editor:secret", "--data", "0000"])
-        .header("content-type: application/x-git-receive-pack-request")
-        .send();
-    assert_eq!(reply.status, 403, "{reply:?}");
-    assert!(reply.text().contains("is read-only"), "{reply:?}");
-}
-
-#[test]
-fn service_can_read_everything_but_write_only_running() {
-    let server = Server::start_with_real_accounts();
-    let git = server.git().at(server.url_as("ecuser", "/config"));
-    for subcluster in ["default", "global"] {
-        let clone = git.clone_of(subcluster);
-        let boot = clone.rev("HEAD");
-        clone.commit("Running configuration");
-        succeeds(clone.git(&["push", "origin", "HEAD:running"]));
-        for target in ["boot", "topic", "refs/tags/v1"] {
-            let printed = fails(clone.git(&["push", "origin", &format!("HEAD:{target}")]));
-            assert!(
-                printed.contains("this account can only push to the running branch"),
-                "{printed}"
-            );
-        }
-        fails(clone.git(&["push", "origin", ":running"]));
-        assert_eq!(server.git().clone_of(subcluster).rev("HEAD"), boot);
-    }
-}
-
-#[test]
 fn verified_password_is_not_hashed_again() {
     const REQUESTS: u32 = 200;
     let server = Server::start_with_real_accounts();
@@ -422,10 +343,6 @@ fn passwd_does_not_follow_links_planted_by_the_service_user() {
     }
 }
 
-fn passwd(server: &Server, arguments: &[&str], input: &str) -> Output {
-    server.ecconfigd(&[&["passwd", "--create", "--force"], arguments].concat(), input)
-}
-
 /// Responds to prompts, with echo enabled.
 fn respond_with_echo(command: &str, responses: &[(&str, &str)]) -> (ExitStatus, String) {
     let mut child =
@@ -452,10 +369,6 @@ fn passwd_on_terminal(server: &Server, responses: [&str; 2]) -> (ExitStatus, Str
         format!("{BINARY} passwd --create --force editor --root {}", server.root.display());
     let prompts = ["New password for editor: ", "Retype new password: "];
     respond_to_prompts(&command, &[(prompts[0], responses[0]), (prompts[1], responses[1])])
-}
-
-fn login(server: &Server, name: &str, password: &str) -> Reply {
-    server.curl_anonymous("/config/").args(["--user", &format!("{name}:{password}")]).send()
 }
 
 fn hash_duration() -> std::time::Duration {

@@ -4,16 +4,20 @@ use std::ffi::OsStr;
 use std::fs;
 use std::net::TcpListener;
 use std::os::unix::ffi::OsStrExt;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::Path;
 
-use tempfile::{TempDir, tempdir};
+use tempfile::tempdir;
 
+use crate::fixture::installation::{
+    EX_USAGE, empty_installation, environment, fails_with, installation_with, serve,
+    write_environment,
+};
 use crate::fixture::{Options, Server, checked_json, ecconfigd, run_with_input, succeeds};
 
-const EX_USAGE: i32 = 64;
 const EX_UNAVAILABLE: i32 = 69;
+
 const EX_CANTCREAT: i32 = 73;
+
 const EX_CONFIG: i32 = 78;
 
 #[test]
@@ -21,35 +25,6 @@ fn help_names_every_option_and_command() {
     let help = succeeds(ecconfigd().arg("--help").output().unwrap());
     for word in ["--log-level", "--debug", "--root", "--listen", "passwd", "users", "EXTRA_ARGS"] {
         assert!(help.contains(word), "{word} is missing: {help}");
-    }
-}
-
-#[test]
-fn usage_error_names_the_invalid_argument() {
-    for (words, culprit) in [
-        ("--log-level 8", "'8'"),
-        ("--log-level=-1", "'-1'"),
-        ("--log-level warning", "'warning'"),
-        ("--log-level", "--log-level"),
-        ("--listen localhost", "'localhost'"),
-        ("--port 2027", "'--port'"),
-        ("start", "'start'"),
-        ("passwd", "<NAME>"),
-        ("passwd --role king editor", "possible values: administrator, service, reader"),
-        ("users --role reader", "'--role'"),
-        ("--root=", "--root"),
-    ] {
-        let printed = fails_with(EX_USAGE, ecconfigd().args(words.split(' ')));
-        assert!(printed.starts_with("error: ") && printed.contains(culprit), "{words}: {printed}");
-    }
-}
-
-#[test]
-fn every_level_from_0_to_7_is_allowed() {
-    let root = empty_installation("root");
-    for level in "01234567".chars() {
-        let arguments = ["--log-level", &level.to_string(), "users"];
-        succeeds(ecconfigd().args(arguments).arg("--root").arg(&root.path).output().unwrap());
     }
 }
 
@@ -68,24 +43,6 @@ fn last_occurrence_of_an_option_wins() {
 }
 
 #[test]
-fn extra_args_come_last_and_honor_quotes() {
-    let given = empty_installation("root");
-    let extra = empty_installation("two  words");
-    let mut command = ecconfigd();
-    command.args(["passwd", "--create", "--force", "editor", "--root"]).arg(&given.path);
-    command.env("EXTRA_ARGS", format!("--log-level 3 --root '{}'", extra.path));
-    succeeds(run_with_input(&mut command, "secret\n"));
-    assert!(extra.has_accounts() && !given.has_accounts());
-}
-
-#[test]
-fn extra_args_apply_to_the_server() {
-    let environment = vec![("EXTRA_ARGS".into(), " --log-level \"3\"  ".into())];
-    let server = Server::with(Options { environment, level: Some(5), ..Options::default() });
-    assert_eq!(server.log(), "");
-}
-
-#[test]
 fn options_work_in_extra_args_and_in_the_environment_file() {
     let dir = installation_with("EXTRA_ARGS=--witness\n");
     let from_file = serve(dir.path(), "203.0.113.1:1").output().unwrap();
@@ -96,30 +53,6 @@ fn options_work_in_extra_args_and_in_the_environment_file() {
         let log = String::from_utf8(output.stderr).unwrap();
         assert!(log.contains("--witness is set, but"), "{log}");
     }
-}
-
-#[test]
-fn invalid_extra_args_are_an_error() {
-    for (extra, culprit) in [("--root '/two words", "quote"), ("--nonsense", "--nonsense")] {
-        let printed = fails_with(EX_USAGE, ecconfigd().arg("users").env("EXTRA_ARGS", extra));
-        assert!(printed.contains(culprit), "{printed}");
-    }
-}
-
-#[test]
-fn server_reads_the_environment_file_unless_the_variable_is_set() {
-    let level = |file: &str, caller: Option<&str>| {
-        let dir = installation_with(file);
-        let mut command = serve(dir.path(), "203.0.113.1:1");
-        command.envs(caller.map(|extra| ("EXTRA_ARGS", extra)));
-        let printed = String::from_utf8(command.output().unwrap().stderr).unwrap();
-        printed.lines().filter(|line| line.contains(" INFO ")).count()
-    };
-    let file = "ulimit -c 0\nexport EXTRA_ARGS=\"--log-level '5'\" TRY=3\n";
-    assert_ne!(level(file, None), 0);
-    assert_eq!(level("EXTRA_ARGS=--debug; export EXTRA_ARGS\n", Some("--log-level 4")), 0);
-    assert_eq!(level(file, Some("")), 0);
-    assert_eq!(level("export TRY=3\n", None), 0);
 }
 
 #[test]
@@ -311,64 +244,8 @@ fn subcommands_do_not_create_a_missing_root() {
     assert!(!root.exists());
 }
 
-/// A root whose file `environment` has this content.
-fn installation_with(content: &str) -> TempDir {
-    let dir = tempdir().unwrap();
-    write_environment(dir.path(), content);
-    dir
-}
-
-fn write_environment(root: &Path, content: &str) {
-    let file = environment(root);
-    fs::create_dir_all(file.parent().unwrap()).unwrap();
-    fs::write(file, content).unwrap();
-}
-
-fn environment(root: &Path) -> PathBuf {
-    root.join("opt/msys/ecelerity/etc/environment")
-}
-
-/// The command for a server that is expected to fail at startup.
-fn serve(root: &Path, address: &str) -> Command {
-    let mut command = ecconfigd();
-    command.args(["--listen", address, "--root"]).arg(root);
-    command
-}
-
-/// Returns standard error, which must be a single line apart from notes and hints.
-#[track_caller]
-fn fails_with(code: i32, command: &mut Command) -> String {
-    let output = command.output().unwrap();
-    let printed = String::from_utf8(output.stderr).unwrap();
-    assert_eq!(output.status.code(), Some(code), "{printed}");
-    assert_eq!(String::from_utf8_lossy(&output.stdout), "");
-    let lines =
-        printed.lines().filter(|line| !line.starts_with("hint: ") && !line.starts_with("note: "));
-    assert!(printed.ends_with('\n') && lines.count() == 1, "{printed}");
-    printed
-}
-
 fn certificate() -> String {
     rcgen::generate_simple_self_signed(["mgr".to_owned()]).unwrap().cert.pem()
-}
-
-/// A root with the state directory that `passwd` needs.
-struct Installation {
-    dir: TempDir,
-    path: String,
-}
-
-fn empty_installation(name: &str) -> Installation {
-    let dir = tempdir().unwrap();
-    let root = dir.path().join(name);
-    fs::create_dir_all(root.join("var/ecconfigd")).unwrap();
-    Installation { path: root.to_str().unwrap().to_owned(), dir }
-}
-
-impl Installation {
-    fn has_accounts(&self) -> bool {
-        Path::new(&self.path).join("var/ecconfigd/accounts").exists()
-    }
 }
 
 #[test]

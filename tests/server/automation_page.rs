@@ -1,10 +1,10 @@
-//! Types the commands of docs/automation.md into a terminal, like [`crate::readme`], and answers their questions.
+//! Types the commands of docs/automation.md into a terminal, and answers their questions.
 
 use std::fs;
 use std::path::Path;
 
+use crate::fixture::page::{Terminal, type_page};
 use crate::fixture::{Server, scratch_dir};
-use crate::readme::{Terminal, type_page};
 
 const PAGE: &str = include_str!("../../docs/automation.md");
 

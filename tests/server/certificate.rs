@@ -4,73 +4,20 @@ use std::fs;
 use std::net::TcpListener;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 use std::time::{Duration, SystemTime};
 
 use ecconfigd_base::skip::skip_test;
-use ecconfigd_tls::{Names, ensure};
 use nix::sys::signal::Signal;
-use nix::unistd::{User, geteuid};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, PKCS_ECDSA_P384_SHA384,
     PKCS_RSA_SHA256, SignatureAlgorithm,
 };
 
+use crate::fixture::certificate::{DAY, aged, served, x509};
 use crate::fixture::{
     Curl, Git, Options, Raw, Server, all_gits, ecconfigd, eventually, fails, private_mounts,
     scratch_dir, succeeds,
 };
-
-const DAY: Duration = Duration::from_secs(24 * 60 * 60);
-
-#[test]
-fn only_tls_1_2_and_1_3_are_supported() {
-    let server = Server::start();
-    for (version, name) in [("1.2", "TLSv1.2"), ("1.3", "TLSv1.3")] {
-        let only =
-            ["--verbose".into(), format!("--tlsv{version}"), "--tls-max".into(), version.into()];
-        let reply = server.curl("/livez").args(only).send();
-        assert_eq!(reply.status, 200, "{reply:?}");
-        assert!(reply.stderr.contains(&format!("SSL connection using {name} ")), "{reply:?}");
-    }
-    for version in ["1.0", "1.1"] {
-        // Without these ciphers, OpenSSL would not even attempt the handshake.
-        let weak = ["--ciphers", "DEFAULT@SECLEVEL=0", "--tlsv1.0", "--tls-max", version];
-        let reply = server.curl("/livez").args(weak).send();
-        assert_eq!(reply.status, 0, "{reply:?}");
-        assert!(reply.stderr.contains(" alert "), "{reply:?}");
-    }
-}
-
-#[test]
-fn every_client_gets_http_1_1() {
-    let server = Server::start();
-    for option in ["--http2", "--http1.1", "--no-alpn"] {
-        let print_version =
-            ["--no-include", "--output", "/dev/null", "--write-out", "%{http_version}"];
-        let output =
-            server.curl("/livez").args([option]).args(print_version).command().output().unwrap();
-        assert_eq!(succeeds(output), "1.1", "{option}");
-    }
-}
-
-#[test]
-fn generated_certificate_has_the_expected_fields() {
-    let server = Server::start();
-    let text = x509(&server.certificate(), &["-text"]);
-    for part in ["NIST CURVE: P-256", "DNS:localhost", "IP Address:127.0.0.1", "CA:FALSE"] {
-        assert!(text.contains(part), "{part}: {text}");
-    }
-    assert!(text.contains("IP Address:0:0:0:0:0:0:0:1"), "{text}");
-    let host = nix::unistd::gethostname().unwrap().into_string().unwrap().to_lowercase();
-    let short = host.split('.').next().unwrap();
-    assert!(text.contains(&format!("DNS:{host}")) && text.contains(&format!("DNS:{short}")));
-    assert!(
-        is_valid_after(&server.certificate(), 364 * DAY)
-            && !is_valid_after(&server.certificate(), 366 * DAY)
-    );
-    assert_eq!(served(&server), [fs::read_to_string(server.certificate()).unwrap()]);
-}
 
 #[test]
 fn curl_accepts_only_this_machines_names() {
@@ -213,20 +160,6 @@ fn old_certificate_is_kept_if_the_new_one_is_invalid() {
 }
 
 #[test]
-fn our_certificate_is_renewed_with_the_same_key() {
-    for prepare in [aged::<359>, aged::<400>] {
-        let server = Server::with(Options { prepare: Some(prepare), ..Options::default() });
-        let read = |name: &str| fs::read_to_string(server.state(name)).unwrap();
-        assert_eq!(read("apache/server.key"), read("old/server.key"));
-        assert_ne!(read("apache/server.crt"), read("old/server.crt"));
-        assert_eq!(served(&server), [read("apache/server.crt")]);
-        assert!(is_valid_after(&server.certificate(), 364 * DAY));
-        server.wait_for_log("renewed the certificate with the same key");
-        assert_eq!(server.curl("/livez").send().status, 200);
-    }
-}
-
-#[test]
 fn renewal_is_announced_long_before_it_happens() {
     let server = Server::with(Options { prepare: Some(aged::<340>), ..Options::default() });
     let read = |name: &str| fs::read_to_string(server.state(name)).unwrap();
@@ -262,28 +195,6 @@ fn operator_certificate_without_its_key_is_not_overwritten() {
 }
 
 #[test]
-fn running_server_loads_the_output_of_create_ssl_cert() {
-    let server = Server::start();
-    let old = tempfile::NamedTempFile::new().unwrap();
-    fs::copy(server.certificate(), old.path()).unwrap();
-    let user = User::from_uid(geteuid()).unwrap().unwrap().name;
-    let output = Command::new(env!("CARGO_BIN_EXE_create_ssl_cert"))
-        .args(["ecconfigd", "mgr.example.com"])
-        .arg(server.state("apache"))
-        .args([&user, "--new-key"])
-        .output();
-    assert!(succeeds(output.unwrap()).contains("eccfg join MEMBER"));
-    server.wait_for_log("this server has a new key");
-    eventually("the new certificate is served", || server.curl("/livez").send().status == 200);
-    let port = server.address.port();
-    let reply = Curl::new(&server.certificate(), &format!("https://mgr.example.com:{port}/livez"))
-        .args(["--connect-to", &format!("mgr.example.com:{port}:{}", server.address)])
-        .send();
-    assert_eq!(reply.status, 200, "{reply:?}");
-    assert_eq!(Curl::new(old.path(), &server.url("/livez")).send().status, 0);
-}
-
-#[test]
 fn reloaded_certificate_updates_the_status_and_expiry_warning() {
     let mut server = Server::start();
     write_operator_pair(&server.root, &PKCS_ECDSA_P384_SHA384, 5 * DAY);
@@ -316,48 +227,4 @@ fn write_operator_pair(root: &Path, algorithm: &'static SignatureAlgorithm, vali
     fs::write(state.join("authority.crt"), &authority).unwrap();
     fs::write(prefix.join("server.key"), key.serialize_pem()).unwrap();
     fs::write(prefix.join("server.crt"), certificate + &authority).unwrap();
-}
-
-/// Installs one of our certificates that is `DAYS` old, and saves a copy in `old`.
-fn aged<const DAYS: u32>(root: &Path) {
-    let state = root.join("var/ecconfigd");
-    let names = Names::for_machine("localhost").unwrap();
-    fs::create_dir_all(state.join("old")).unwrap();
-    ensure(&state.join("apache"), &names, SystemTime::now() - DAYS * DAY).unwrap();
-    for name in ["server.crt", "server.key"] {
-        fs::copy(state.join("apache").join(name), state.join("old").join(name)).unwrap();
-    }
-}
-
-/// The PEM certificates that the server presents.
-fn served(server: &Server) -> Vec<String> {
-    let output = Command::new("openssl")
-        .args(["s_client", "-showcerts", "-connect", &server.address.to_string()])
-        .stdin(Stdio::null())
-        .output()
-        .unwrap();
-    let text = String::from_utf8(output.stdout).unwrap();
-    const END: &str = "-----END CERTIFICATE-----\n";
-    let starts = text.match_indices("-----BEGIN CERTIFICATE-----").map(|(start, _)| start);
-    let found: Vec<String> = starts
-        .map(|start| &text[start..])
-        .map(|rest| rest[..rest.find(END).unwrap() + END.len()].to_owned())
-        .collect();
-    assert!(!found.is_empty(), "{text}");
-    found
-}
-
-/// Whether the certificate will still be valid after this duration.
-fn is_valid_after(certificate: &Path, time: Duration) -> bool {
-    let seconds = time.as_secs().to_string();
-    let mut command = Command::new("openssl");
-    command.args(["x509", "-noout", "-checkend", &seconds, "-in"]).arg(certificate);
-    command.output().unwrap().status.success()
-}
-
-fn x509(certificate: &Path, options: &[&str]) -> String {
-    let mut command = Command::new("openssl");
-    succeeds(
-        command.args(["x509", "-noout", "-in"]).arg(certificate).args(options).output().unwrap(),
-    )
 }

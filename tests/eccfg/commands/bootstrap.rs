@@ -11,26 +11,6 @@ use crate::fixture::machine::{ECCFG, Machine};
 use crate::fixture::{BINARY, Server, scratch_dir, succeeds};
 
 #[test]
-fn bootstrap_creates_and_lists_every_directory_and_file() {
-    let server = Server::start();
-    let machine = Machine::new(&server);
-    let stdout = machine.bootstrap("");
-    let mut created = machine.files();
-    assert!(created.contains(&"default/ecelerity.conf".to_owned()), "{created:?}");
-    created.extend(["default".to_owned(), "global".to_owned()]);
-    created.sort();
-    let conf = machine.conf.display();
-    let created: String = created.iter().map(|path| format!("A    {conf}/{path}\n")).collect();
-    assert!(stdout.starts_with(&created), "{stdout}");
-    machine.assert_clean();
-    assert_eq!(
-        machine.git(".", &["log", "--format=%s"]),
-        server.bare("default", &["log", "--format=%s"])
-    );
-    assert_eq!(machine.reloads(), 0, "no mail server is running yet");
-}
-
-#[test]
 fn second_bootstrap_is_rejected() {
     let server = Server::start();
     let machine = Machine::of(&server);
@@ -48,15 +28,6 @@ fn bootstrap_records_the_subcluster_and_preserves_other_keys() {
     machine.bootstrap("-clustername global");
     let boot = fs::read_to_string(machine.etc("cluster.boot")).unwrap();
     assert_eq!(boot, "# mine\nodd=1\ncluster_name=global\nnode_name=n1\n");
-}
-
-#[test]
-fn subcluster_defaults_to_the_one_in_cluster_boot() {
-    let server = Server::start();
-    let machine = Machine::new(&server);
-    machine.write_etc("cluster.boot", "cluster_name=global\n");
-    machine.bootstrap("");
-    assert!(machine.ok("info").contains("Subcluster: global\n"));
 }
 
 #[test]
@@ -106,16 +77,6 @@ fn unknown_subcluster_changes_nothing() {
     assert!(!machine.conf.exists() && !machine.etc("cluster.boot").exists());
     machine.bootstrap("");
     machine.assert_clean();
-}
-
-#[test]
-fn existing_files_become_local_changes() {
-    let server = Server::start();
-    let machine = Machine::new(&server);
-    machine.write("own.conf", "own\n");
-    machine.bootstrap("");
-    assert_eq!(machine.ok("status"), "?    own.conf\n");
-    assert_eq!(machine.read("own.conf"), "own\n");
 }
 
 #[test]

@@ -1,9 +1,9 @@
 //! `eccfg pull`.
 
 use std::fs;
-use std::os::unix::fs::MetadataExt;
 use std::process::Command;
 
+use crate::fixture::conflict::ConflictingPair;
 use crate::fixture::machine::Machine;
 use crate::fixture::{Server, succeeds, text};
 
@@ -22,33 +22,6 @@ fn up_to_date_pull_prints_ok_and_records_only_the_time_of_its_health_check() {
     assert_eq!(machine.ok("pull"), "OK: default at revision 1, global at revision 1.\n");
     assert_eq!(machine.ok("pull --quiet"), "");
     assert_eq!(all(), before);
-}
-
-#[test]
-fn lists_changed_files_and_reloads_once() {
-    let server = Server::start_without_validation();
-    let one = Machine::of(&server);
-    let two = Machine::of(&server);
-    one.write("default/ecelerity.conf", "changed\n");
-    one.write("default/new.conf", "new\n");
-    one.remove("default/common.conf");
-    one.write("global/all.conf", "all\n");
-    one.ok("commit --add-all --delete-all -m Why");
-    assert_eq!(
-        two.ok("pull"),
-        "D    default/common.conf\n\
-         U    default/ecelerity.conf\n\
-         A    default/new.conf\n\
-         A    global/all.conf\n\
-         OK: default at revision 2, global at revision 2.\n"
-    );
-    two.assert_clean();
-    assert_eq!((two.reloads(), one.reloads()), (1, 0));
-    two.ok("pull");
-    assert_eq!(two.reloads(), 1, "the second pull changed nothing");
-    one.ok("pull");
-    one.ok("pull");
-    assert_eq!(one.reloads(), 1, "the committing node loads its commit once");
 }
 
 #[test]
@@ -71,119 +44,6 @@ fn debug_logs_each_step_with_its_duration() {
     }
     assert!(printed.lines().all(|line| line.contains("ms") || line.contains("s ")), "{printed}");
     assert!(!printed.contains(&machine.password), "{printed}");
-}
-
-#[test]
-fn local_changes_are_merged() {
-    let server = Server::start();
-    let one = Machine::new(&server);
-    let two = Machine::new(&server);
-    server.git().clone_of("default").push_file("x.conf", "1\n2\n3\n4\n5\n6\n7\n8\n9\n");
-    one.bootstrap("");
-    two.bootstrap("");
-    one.commit_file("x.conf", "one\n2\n3\n4\n5\n6\n7\n8\n9\n");
-    two.write("x.conf", "1\n2\n3\n4\n5\n6\n7\n8\ntwo\n");
-    two.write("unknown.conf", "unknown\n");
-    two.remove("default/common.conf");
-    let printed = two.ok("pull");
-    assert!(printed.contains("G    x.conf\n"), "{printed}");
-    assert_eq!(two.read("x.conf"), "one\n2\n3\n4\n5\n6\n7\n8\ntwo\n");
-    assert_eq!(two.ok("status"), "!    default/common.conf\n?    unknown.conf\nM    x.conf\n");
-    assert_eq!(
-        two.git(".", &["status", "--porcelain"]),
-        " D default/common.conf\n M x.conf\n?? unknown.conf\n"
-    );
-    assert_eq!(two.reloads(), 1);
-}
-
-#[test]
-fn conflicts_abort_the_pull_and_are_listed() {
-    let pair = ConflictingPair::new();
-    let before = fs::metadata(&pair.two.conf).unwrap().ino();
-    let printed = pair.two.fails(1, "pull");
-    assert!(printed.contains("C    both.conf  (changed both locally and upstream)\n"), "{printed}");
-    assert!(
-        printed.contains("C    gone.conf  (changed locally, deleted or renamed upstream)\n"),
-        "{printed}"
-    );
-    assert!(
-        printed.contains("C    left.conf  (deleted or renamed locally, changed upstream)\n"),
-        "{printed}"
-    );
-    assert!(printed.contains("C    new.conf  (added both locally and upstream)\n"), "{printed}");
-    let summary = "error: pull aborted: local edits to both.conf, gone.conf, left.conf and 1 more";
-    assert!(printed.contains(summary), "{printed}");
-    for option in ["--mine", "--theirs", "--manual"] {
-        assert!(printed.contains(&format!("`eccfg pull {option}`")), "{printed}");
-    }
-    assert_eq!(fs::metadata(&pair.two.conf).unwrap().ino(), before);
-    assert_eq!(pair.two.read("both.conf"), "mine\n");
-    assert_eq!(pair.two.reloads(), 0);
-    pair.two.assert_no_leftovers();
-}
-
-#[test]
-fn mine_keeps_the_local_side() {
-    let pair = ConflictingPair::new();
-    let two = &pair.two;
-    two.ok("pull --mine");
-    assert_eq!(two.read("both.conf"), "mine\n");
-    assert_eq!(two.read("gone.conf"), "mine\n");
-    assert_eq!(two.read("new.conf"), "mine\n");
-    assert!(!two.has("left.conf"));
-    let status = two.ok("status");
-    assert!(!status.contains("C  ") && status.contains("M    both.conf"), "{status}");
-    assert_eq!(two.reloads(), 1, "the mail server has not loaded the merged files before");
-}
-
-#[test]
-fn theirs_keeps_the_upstream_side() {
-    let pair = ConflictingPair::new();
-    let two = &pair.two;
-    two.ok("pull -theirs");
-    assert_eq!(two.read("both.conf"), "theirs\n");
-    assert_eq!(two.read("left.conf"), "theirs\n");
-    assert_eq!(two.read("new.conf"), "theirs\n");
-    assert!(!two.has("gone.conf"));
-    two.assert_clean();
-    assert_eq!(two.reloads(), 1);
-}
-
-#[test]
-fn manual_leaves_conflict_markers_and_blocks_commits() {
-    let pair = ConflictingPair::new();
-    let one = &pair.one;
-    let two = &pair.two;
-    let printed = two.fails(1, "pull --manual");
-    for path in ["both.conf", "gone.conf", "left.conf", "new.conf"] {
-        assert_eq!(printed.matches(&format!("C    {path}")).count(), 1, "{path}: {printed}");
-    }
-    assert!(
-        printed.contains("`eccfg resolve`") && printed.contains("was not reloaded"),
-        "{printed}"
-    );
-    assert!(!printed.contains("OK"), "{printed}");
-    assert_eq!(
-        two.read("both.conf"),
-        "<<<<<<< local\nmine\n||||||| base\nold\n=======\ntheirs\n>>>>>>> upstream\n"
-    );
-    assert_eq!(two.read("gone.conf"), "mine\n");
-    assert_eq!(two.read("left.conf"), "theirs\n");
-    assert_eq!(two.ok("status"), "C    both.conf\nC    gone.conf\nC    left.conf\nC    new.conf\n");
-    assert_eq!(
-        two.git(".", &["status", "--porcelain"]),
-        "UU both.conf\nUD gone.conf\nDU left.conf\nAA new.conf\n"
-    );
-    assert_eq!(two.reloads(), 0);
-    let printed = two.fails(1, "commit -m No");
-    assert!(
-        printed.contains("unresolved conflicts in both.conf, gone.conf, left.conf, new.conf"),
-        "{printed}"
-    );
-    one.commit_file("other.conf", "other\n");
-    let printed = two.fails(1, "pull");
-    assert!(printed.contains("unresolved conflicts in"), "{printed}");
-    assert_eq!(two.ok("status").matches("C  ").count(), 4);
 }
 
 #[test]
@@ -454,16 +314,6 @@ fn untracked_file_that_blocks_a_directory_is_not_lost() {
 }
 
 #[test]
-fn unreachable_server_is_reported_and_nothing_changes() {
-    let mut server = Server::start();
-    let machine = Machine::of(&server);
-    server.kill();
-    let printed = machine.fails(4, "pull");
-    assert!(printed.contains(&machine.server), "{printed}");
-    machine.assert_clean();
-}
-
-#[test]
 fn git_gc_and_worktree_prune_are_harmless() {
     let server = Server::start();
     let machine = Machine::of(&server);
@@ -476,36 +326,6 @@ fn git_gc_and_worktree_prune_are_harmless() {
             machine.git(directory, &["gc", "--quiet", "--prune=now"]);
         }
         machine.assert_clean();
-    }
-}
-
-/// Two nodes with conflicting changes of every kind. The second has not pulled yet.
-struct ConflictingPair {
-    one: Machine,
-    two: Machine,
-    _server: Server,
-}
-
-impl ConflictingPair {
-    fn new() -> Self {
-        let server = Server::start();
-        let clone = server.git().clone_of("default");
-        for name in ["both.conf", "gone.conf"] {
-            clone.write(name, "old\n");
-        }
-        clone.push_file("left.conf", "old\n");
-        let one = Machine::of(&server);
-        let two = Machine::of(&server);
-        one.write("both.conf", "theirs\n");
-        one.write("left.conf", "theirs\n");
-        one.write("new.conf", "theirs\n");
-        one.remove("gone.conf");
-        one.ok("commit --add-all --delete-all -m Theirs");
-        two.write("both.conf", "mine\n");
-        two.write("gone.conf", "mine\n");
-        two.write("new.conf", "mine\n");
-        two.remove("left.conf");
-        Self { one, two, _server: server }
     }
 }
 

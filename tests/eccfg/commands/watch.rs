@@ -2,37 +2,14 @@
 
 use std::fs::{self, File};
 use std::os::unix::process::ExitStatusExt;
-use std::process::{Child, Command, ExitStatus, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use nix::sys::signal::Signal;
 
-use crate::fixture::machine::{ECCFG, HealthyPeer, Machine};
+use crate::fixture::machine::{HealthyPeer, Machine};
+use crate::fixture::watch::{Watch, machine};
 use crate::fixture::{Options, Server, eventually};
-
-#[test]
-fn each_commit_is_pulled_and_reloaded_automatically() {
-    let server = Server::start();
-    let machine = machine(&server);
-    let clone = server.git().clone_of("default");
-    let watch = Watch::start(&machine);
-    for number in 1..4 {
-        server.wait_for_log_times("waiting for a change", number);
-        clone.push_file("new.conf", format!("{number}\n"));
-        eventually("the change is applied", || machine.reloads() == 1 + number);
-        assert_eq!(machine.read("new.conf"), format!("{number}\n"));
-    }
-    server.wait_for_log_times("waiting for a change", 4);
-    assert_eq!(
-        watch.stdout(),
-        "A    new.conf\nOK: default at revision 2, global at revision 1.\n\
-        U    new.conf\nOK: default at revision 3, global at revision 1.\n\
-        U    new.conf\nOK: default at revision 4, global at revision 1.\n"
-    );
-    machine.assert_clean();
-}
 
 #[test]
 fn catches_up_at_startup_and_follows_global() {
@@ -260,74 +237,4 @@ fn exits_on_a_wrong_password() {
 
 fn listening(address: &str) -> Options {
     Options { arguments: vec!["--listen".into(), address.into()], ..Options::default() }
-}
-
-/// A machine with a working copy and the password of the service account.
-fn machine(server: &Server) -> Machine {
-    let machine = Machine::of(server);
-    machine.store_password(server);
-    machine
-}
-
-struct Watch<'a> {
-    machine: &'a Machine,
-    child: Child,
-}
-
-impl<'a> Watch<'a> {
-    fn start(machine: &'a Machine) -> Self {
-        Self::of(machine, &mut machine.eccfg(&["watch", "--debug"]))
-    }
-
-    /// Starts eccfg without timeout(1), which would forward signals to the mail server's commands too.
-    fn of(machine: &'a Machine, wrapped: &mut Command) -> Self {
-        let mut command = Command::new(ECCFG);
-        command.args(wrapped.get_args().skip_while(|word| *word != ECCFG).skip(1));
-        for (name, value) in wrapped.get_envs() {
-            match value {
-                Some(value) => command.env(name, value),
-                None => command.env_remove(name),
-            };
-        }
-        let open = |name: &str| File::create(machine.root.join(name)).unwrap();
-        command.stdin(Stdio::null()).stdout(open("watch.out")).stderr(open("watch.err"));
-        Self { machine, child: command.spawn().unwrap() }
-    }
-
-    fn stdout(&self) -> String {
-        fs::read_to_string(self.machine.root.join("watch.out")).unwrap()
-    }
-
-    fn errors(&self) -> String {
-        let stderr = fs::read_to_string(self.machine.root.join("watch.err")).unwrap();
-        stderr
-            .lines()
-            .filter(|line| line.starts_with("error: ") || line.starts_with("warning: "))
-            .map(|line| format!("{line}\n"))
-            .collect()
-    }
-
-    fn is_running(&mut self) -> bool {
-        self.child.try_wait().unwrap().is_none()
-    }
-
-    fn signal(&self, signal: Signal) {
-        kill(Pid::from_raw(self.child.id() as i32), signal).unwrap();
-    }
-
-    fn stop(&mut self, signal: Signal) -> ExitStatus {
-        self.signal(signal);
-        self.child.wait().unwrap()
-    }
-}
-
-impl Drop for Watch<'_> {
-    fn drop(&mut self) {
-        if self.is_running() {
-            let _ = self.stop(Signal::SIGTERM);
-        }
-        if std::thread::panicking() {
-            eprintln!("watch printed: {}{}", self.stdout(), self.errors());
-        }
-    }
 }

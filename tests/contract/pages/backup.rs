@@ -4,7 +4,7 @@ use std::process::Command;
 
 use crate::fixture::{BINARY, scratch_dir, succeeds};
 
-const PAGE: &str = include_str!("../../docs/backup.md");
+const PAGE: &str = include_str!("../../../docs/backup.md");
 
 /// Stand-ins for systemctl and the installed program.
 const PRELUDE: &str = r#"
@@ -21,6 +21,7 @@ systemctl() {
             ;;
     esac
 }
+
 trap 'kill "$pid"' EXIT
 systemctl start ecconfigd
 "#;

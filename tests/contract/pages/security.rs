@@ -12,14 +12,17 @@ use ecconfigd_tls::NodePrivateKey;
 use hyper::Method;
 use serde_json::{Value, json};
 
+use crate::fixture::node::{Node, address};
 use crate::fixture::secrets::{create_key, encrypt};
 use crate::fixture::{BINARY, Report, Server, scratch_dir, succeeds};
-use crate::node::{Node, address};
 
-const GUIDE: &str = include_str!("../../docs/security.md");
+const GUIDE: &str = include_str!("../../../docs/security.md");
+
 /// The first is the one that credentials are limited to.
 const SUBCLUSTERS: [&str; 3] = ["west", "global", "default"];
+
 const PASSWORD: &str = "plum-Kettle-7-orbit-Wren";
+
 const NOTHING: [&str; 5] = ["no"; 5];
 
 /// A server on which every subcluster has a secret.

@@ -130,6 +130,7 @@ fn log_goes_to_stderr_if_that_is_not_the_journal_stream() {
 
 const NO_JOURNAL: &str = "mount -t tmpfs none /run && \
      export JOURNAL_STREAM=$(stat -L -c %d:%i /dev/fd/2) && exec \"$@\"";
+
 const JOURNAL: &str = "mount -t tmpfs none /run && mkdir -p /run/systemd/journal && \
      mount --bind \"$JOURNAL\" /run/systemd/journal && \
      export JOURNAL_STREAM=$(stat -L -c %d:%i /dev/fd/2) && exec \"$@\"";

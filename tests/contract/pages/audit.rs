@@ -48,7 +48,7 @@ fn edited_file_is_reported_and_can_be_repaired_as_documented() {
     fails(server.ecconfigd(&["verify", &archive], ""));
     succeeds(server.ecconfigd(&["verify", &format!("{archive}.before-damage-1")], ""));
 
-    let page = include_str!("../../docs/audit.md");
+    let page = include_str!("../../../docs/audit.md");
     let command = page.lines().find_map(|line| line.strip_prefix("runuser -u ecuser -- ")).unwrap();
     let command = command
         .replace("/var", server.root.join("var").to_str().unwrap())

@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
+use crate::fixture::page::{Terminal, type_page};
 use crate::fixture::{Server, scratch_dir};
-use crate::readme::{Terminal, type_page};
 
-const PAGE: &str = include_str!("../../docs/recipes.md");
+const PAGE: &str = include_str!("../../../docs/recipes.md");
 
 /// Two nodes, and a second administrator who has committed a DKIM key.
 const SITE: &str = r#"```sh

@@ -42,7 +42,7 @@ fn follow_guide(server: &Server, is_selected: impl Fn(&&str) -> bool) -> Machine
     let clone = server.git().clone_of("default");
     desk.write(KEY, "first\n");
     fs::write(clone.path.join("../tls.key"), "from git\n").unwrap();
-    let guide = include_str!("../../docs/secrets.md");
+    let guide = include_str!("../../../docs/secrets.md");
     let blocks = guide.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
     for line in blocks.filter(is_selected).flat_map(str::lines) {
         let line = if line.contains("OLD_KEY") {

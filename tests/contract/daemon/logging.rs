@@ -14,7 +14,9 @@ use crate::fixture::{
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 const ERRORS: [&str; 1] = ["cannot read the repository of subcluster broken"];
+
 const WARNINGS: [&str; 1] = ["the certificate in "];
+
 const NOTICES: [&str; 9] = [
     "created account admin",
     "created account ecuser",

@@ -4,26 +4,9 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
+use crate::fixture::effective_page::{blocks, node_with_files_of_the_guide};
 use crate::fixture::machine::Machine;
 use crate::fixture::{Server, checked_json, succeeds, text};
-
-const GUIDE: &str = include_str!("../../../docs/effective.md");
-
-/// The language and the content of each of the guide's code blocks.
-fn blocks() -> impl Iterator<Item = (&'static str, &'static str)> {
-    GUIDE.split("```").skip(1).step_by(2).map(|block| block.split_once('\n').unwrap())
-}
-
-/// The node mta1, after it has replaced the templates with the guide's files in revision 2.
-pub fn node_with_files_of_the_guide(server: &Server) -> Machine {
-    let machine = Machine::named(server, "mta1");
-    machine.git(".", &["ls-files"]).lines().for_each(|path| machine.remove(path));
-    for (_, content) in blocks().filter(|(language, _)| *language == "conf") {
-        machine.write(content.lines().next().unwrap().strip_prefix("# ").unwrap(), content);
-    }
-    machine.ok("commit --add-all --delete-all -m Example");
-    machine
-}
 
 #[test]
 fn commands_of_the_guide_print_what_it_shows() {

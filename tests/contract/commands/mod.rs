@@ -1,0 +1,33 @@
+//! The daily commands of `eccfg`, one file for each.
+
+mod add;
+mod approve;
+mod blame;
+mod bootstrap;
+mod cat;
+mod check;
+mod clone_overlay;
+mod commit;
+mod cp;
+mod delete;
+mod diff;
+mod eval;
+mod grep;
+mod info;
+mod log;
+mod login;
+mod ls;
+mod mv;
+mod nodes;
+mod passwd;
+mod pull;
+mod put;
+mod resolve;
+mod restore;
+mod revert;
+mod rollback;
+mod secret;
+mod status;
+mod subcluster;
+mod two_nodes;
+mod watch;
