@@ -83,6 +83,7 @@ documented=$(sed 's/^-\([rwx-]*\)/-\1 root\/root/' <<'END_OF_LIST' | sort -k 3
 -rw-r--r-- /usr/share/doc/ecconfigd/install.md
 -rw-r--r-- /usr/share/doc/ecconfigd/json-schema.json
 -rw-r--r-- /usr/share/doc/ecconfigd/json.md
+-rw-r--r-- /usr/share/doc/ecconfigd/known-issues.md
 -rw-r--r-- /usr/share/doc/ecconfigd/limits.md
 -rw-r--r-- /usr/share/doc/ecconfigd/logging.md
 -rw-r--r-- /usr/share/doc/ecconfigd/momentum.md
