@@ -315,7 +315,7 @@ stanza! {
         "gate_deferred" => gate_deferred: u32 = Integer { from: 1, to: 100, default: 5 },
         /// The smallest rise in the share of permanently failed deliveries, or of unaccounted mail, that fails a gate, in percentage points.
         "gate_failed" => gate_failed: u32 = Integer { from: 1, to: 100, default: 5 },
-        /// How many messages the updated nodes of a wave must handle before a gate can pass.
+        /// How many messages the updated nodes of a wave must receive or deliver before a gate can pass.
         "gate_min_messages" => gate_min_messages: u32 = Integer { from: 1, to: 100_000_000, default: 50 },
         /// The longest extension of the bake time while enforced gates are inconclusive.
         "gate_wait" => gate_wait: u32 = Seconds { from: 0, to: MAX_BAKE, default: 300 },

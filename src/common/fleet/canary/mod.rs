@@ -98,12 +98,14 @@ pub fn analyze(
         received.is_shared() || is_outage(&deferred, since) || is_outage(&failed, since)
     });
 
-    // Deferred messages count, so that an outage of the receivers does not hold the rollout. A silence is no evidence
-    // for the release, even if all nodes share it.
+    // Only mail that gets through tests a release. A silence does not, even if all nodes share it, and neither do the
+    // retries of an old queue or rejected spam. Beside such mail those count, so that an outage of the receivers does
+    // not hold the rollout.
     let is_enough = |result: &GateResult| result.updated.messages >= thresholds.min_messages.max(1);
-    let has_inbound = is_enough(&received.result) || is_enough(&rejected.result);
-    let has_outbound =
-        is_enough(&delivered.result) || is_enough(&deferred.result) || is_enough(&failed.result);
+    let has_mail = is_enough(&received.result) || is_enough(&delivered.result);
+    let has_inbound = has_mail && [&received.result, &rejected.result].into_iter().any(is_enough);
+    let has_outbound = has_mail
+        && [&delivered.result, &deferred.result, &failed.result].into_iter().any(is_enough);
 
     vec![
         conclude(rejected.result, rejected.test.verdict(horizon), has_inbound, updated),

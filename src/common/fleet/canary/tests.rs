@@ -491,6 +491,18 @@ fn too_few_messages_are_inconclusive_after_a_mailing_has_ended() {
 }
 
 #[test]
+fn attempts_alone_are_inconclusive() {
+    for mail in [
+        Mail { deferred: 50, ..NOTHING },
+        Mail { rejected: 50, ..NOTHING },
+        Mail { failed: 50, ..NOTHING },
+    ] {
+        let nodes = [node(1, &[(60, mail), (60, mail)])];
+        assert_eq!(verdict(&nodes, &nodes), Inconclusive, "{mail:?}");
+    }
+}
+
+#[test]
 fn missing_counters_are_never_zero() {
     let without = |first: usize, edit: fn(&mut TrafficCounts)| {
         let mut report = becomes(NORMAL);
