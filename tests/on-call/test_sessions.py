@@ -42,18 +42,18 @@ class Sessions(TestCase):
         self.assertEqual(rejected, [403] * 4)
         self.assertEqual(roll_back(token, Cookie=cookie), 303)
 
-    def test_ten_tabs_stay_up_to_date(self):
+    def test_ten_tabs_and_seven_windows_stay_up_to_date(self):
         """A browser opens at most six connections to a server, so not every tab can keep an event stream."""
         browser = Browser(self.addCleanup, self.server).log_in("admin")
         browser.set_page_load_timeout(20)
-        for _ in range(9):
-            browser.switch_to.new_window("tab")
+        for kind in ["tab"] * 9 + ["window"] * 6:
+            browser.switch_to.new_window(kind)
             browser.open("/")
         self.server.commit("default", {"a": "a"})
         for tab in browser.window_handles:
             browser.switch_to.window(tab)
             until("the tab shows the commit", lambda: "r2" in browser.text)
-            until("only this tab has an event stream",
+            until("only one page has an event stream",
                   lambda: "\necconfigd_waiting 1\n" in self.server.request("/metrics").text)
 
     def test_login_never_redirects_to_another_site(self):

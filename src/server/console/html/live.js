@@ -6,7 +6,8 @@ const live = document.getElementById("live");
 let shown = main.innerHTML;
 let since = new Date();
 let isBusy = false;
-let events;
+let listening;
+const changes = new BroadcastChannel("changes");
 
 // Do not replace the content while the user is filling in a form or selecting text.
 function isInUse() {
@@ -50,15 +51,29 @@ async function refresh() {
   setTimeout(() => (isBusy = false), 500);
 }
 
-// A browser opens at most six connections to a server, and each event stream occupies one.
+// Returns when the signal is aborted.
+function listen(signal) {
+  const events = new EventSource("/console/events");
+  events.onmessage = () => {
+    changes.postMessage(null);
+    refresh();
+  };
+  return new Promise((resolve) => (signal.onabort = resolve)).then(() => events.close());
+}
+
+// A browser opens at most six connections to a server, and an event stream occupies one. So one visible page listens
+// for all.
 function listenWhileVisible() {
-  events?.close();
+  listening?.abort();
   if (document.hidden) return;
-  events = new EventSource("/console/events");
-  events.onmessage = refresh;
+  listening = new AbortController();
+  const { signal } = listening;
+  // The request is rejected if the page is hidden before it gets the lock.
+  navigator.locks.request("events", { signal }, () => listen(signal)).catch(() => {});
 }
 
 live.hidden = false;
+changes.onmessage = refresh;
 setInterval(refresh, 5000);
 document.addEventListener("visibilitychange", refresh);
 document.addEventListener("visibilitychange", listenWhileVisible);
