@@ -10,7 +10,7 @@
 //! | `plain_index` | edits the index quickly when one file changes |
 //! | `edit`, `reversal` | change individual files and the index on behalf of commands |
 //! | `secrets` | keeps the plaintexts of secrets next to their `.age` files, and private keys private |
-//! | `snapshot` | records the local edits that worked, and sets newer ones aside in a revert |
+//! | `edit_snapshot` | records the local edits that worked, and sets newer ones aside in a revert |
 //! | `reserved_file`, `disk_space` | keep the space that a revert needs on a full disk |
 //! | `proposed` | saves proposed changes outside the tree, resets them, and restores them |
 //! | `takeover` | converts a Subversion working copy |
@@ -24,6 +24,7 @@ mod checkout;
 mod disk;
 mod disk_space;
 mod edit;
+mod edit_snapshot;
 mod error;
 mod generation;
 mod paths;
@@ -34,7 +35,6 @@ mod reserved_file;
 mod reversal;
 mod scan;
 mod secrets;
-mod snapshot;
 mod swap;
 mod takeover;
 #[cfg(test)]
@@ -45,6 +45,7 @@ use ecconfigd_git::{merge, tree_files};
 
 pub use self::checkout::{BOOT, Checkout, GLOBAL, UPSTREAM, first_parents, revisions};
 pub use self::edit::{FileEdits, TreeEditor, store_file, with_edits};
+pub use self::edit_snapshot::{EditSnapshot, NewEdit, SavedEdits};
 pub use self::error::Error;
 pub use self::merge::{ConflictSide, MergeConflict, MergeStrategy};
 pub use self::paths::{WorkingCopyLock, WorkingCopyPaths};
@@ -55,7 +56,6 @@ pub use self::reversal::TreeChange;
 pub use self::scan::changes::{FileStatus, LocalChange};
 pub use self::secrets::cache::SecretCache;
 pub use self::secrets::{LocalSecret, PlaintextState, TreeSecrets, UncachedSecret};
-pub use self::snapshot::{EditSnapshot, NewEdit, SavedEdits};
 pub use self::swap::exchange::{ExchangeSupport, test_exchange};
 pub use self::swap::plan::UpdatePlan;
 pub use self::swap::standby::Standby;
