@@ -60,17 +60,22 @@ impl SavedEdits {
         paths.set_aside().read_dir().ok()?.flatten().map(|entry| entry.path()).max()
     }
 
-    /// Links the files into a new directory, which is named after the Unix time.
-    pub(crate) fn save(
-        working_copy: &WorkingCopy,
-        paths: BTreeSet<Vec<u8>>,
-    ) -> Result<Self, Error> {
-        let parent = working_copy.paths.set_aside();
+    /// A path that does not exist yet, named after the Unix time.
+    pub(crate) fn new_directory(paths: &WorkingCopyPaths) -> PathBuf {
+        let parent = paths.set_aside();
         let mut time = unix_now();
         while parent.join(time.to_string()).exists() {
             time += 1;
         }
-        let directory = parent.join(time.to_string());
+        parent.join(time.to_string())
+    }
+
+    /// Links the files into a new directory.
+    pub(crate) fn save(
+        working_copy: &WorkingCopy,
+        paths: BTreeSet<Vec<u8>>,
+    ) -> Result<Self, Error> {
+        let directory = Self::new_directory(&working_copy.paths);
         create_private_directory(&directory)?;
         for path in &paths {
             link_file(&working_copy.paths.tree, &directory, path, path)

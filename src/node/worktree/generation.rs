@@ -12,7 +12,7 @@ use git2::{Index, Oid};
 
 use crate::paths::remove_file;
 use crate::plain_index::PlainIndex;
-use crate::{Error, disk};
+use crate::{Checkout, Error, disk};
 
 /// The checked-out commit, as a per-worktree reference so that git never prunes it.
 const BASE: &str = "refs/worktree/eccfg";
@@ -56,12 +56,15 @@ impl Generation {
         }
     }
 
-    pub fn directory(self, repository: &Path) -> PathBuf {
-        let name = match self {
+    pub fn name(self) -> &'static str {
+        match self {
             Self::A => "a",
             Self::B => "b",
-        };
-        repository.join("worktrees").join(name)
+        }
+    }
+
+    pub fn directory(self, repository: &Path) -> PathBuf {
+        repository.join("worktrees").join(self.name())
     }
 
     /// The tree's subcluster, if recorded.
@@ -73,6 +76,15 @@ impl Generation {
     /// The content of the `.git` file in `tree`. The path is relative, so the tree can move with its repositories.
     fn link_text(self, repository: &Path, tree: &Path) -> String {
         format!("gitdir: {}\n", relative_path(tree, &self.directory(repository)).display())
+    }
+
+    /// Names this generation in a checkout's `.git` file in `copy`, a tree that will be at `tree`. An existing file is
+    /// overwritten in place, because truncating it would give up its block on a full disk.
+    pub fn write_link(self, checkout: &Checkout, tree: &Path, copy: &Path) -> Result<(), Error> {
+        let text = self.link_text(checkout.repository.path(), &checkout.root_in(tree));
+        let link = checkout.root_in(copy).join(".git");
+        let opened = File::options().write(true).create(true).truncate(false).open(&link);
+        opened.and_then(|mut file| file.write_all(text.as_bytes())).map_err(Error::file(&link))
     }
 
     /// The commit that eccfg checked out. Git's HEAD may differ: commits made with git count as local changes.

@@ -10,6 +10,7 @@
 //! | `plain_index` | edits the index quickly when one file changes |
 //! | `edit`, `reversal` | change individual files and the index on behalf of commands |
 //! | `secrets` | keeps the plaintexts of secrets next to their `.age` files, and private keys private |
+//! | `snapshots` | keeps complete copies of trees, and swaps one in without needing disk space |
 //! | `edit_snapshot` | records the local edits that worked, and sets newer ones aside in a revert |
 //! | `reserved_file`, `disk_space` | keep the space that a revert needs on a full disk |
 //! | `proposed` | saves proposed changes outside the tree, resets them, and restores them |
@@ -35,6 +36,7 @@ mod reserved_file;
 mod reversal;
 mod scan;
 mod secrets;
+mod snapshots;
 mod swap;
 mod takeover;
 #[cfg(test)]
@@ -56,6 +58,7 @@ pub use self::reversal::TreeChange;
 pub use self::scan::changes::{FileStatus, LocalChange};
 pub use self::secrets::cache::SecretCache;
 pub use self::secrets::{LocalSecret, PlaintextState, TreeSecrets, UncachedSecret};
+pub use self::snapshots::{RestoreOutcome, Snapshots, TreeId};
 pub use self::swap::exchange::{ExchangeSupport, test_exchange};
 pub use self::swap::plan::UpdatePlan;
 pub use self::swap::standby::Standby;

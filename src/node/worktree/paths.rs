@@ -13,6 +13,7 @@ use nix::fcntl::{Flock, FlockArg};
 use nix::libc::{O_NOFOLLOW, O_NONBLOCK};
 
 use crate::Error;
+use crate::snapshots::interrupted_restore;
 
 /// The name of the repository whose files are at the root of the tree.
 pub(crate) const ROOT_REPOSITORY: &str = "subcluster.git";
@@ -133,7 +134,7 @@ impl WorkingCopyPaths {
 
     /// Whether an update is in progress or was interrupted.
     pub fn is_updating(&self) -> bool {
-        self.intent().exists()
+        self.intent().exists() || interrupted_restore(self).is_some()
     }
 
     /// The directory that holds the `.svn` directories until a takeover is finished.
@@ -159,6 +160,11 @@ impl WorkingCopyPaths {
     /// The directory that holds a revert that has been built ahead of time.
     pub fn standby(&self) -> PathBuf {
         self.state.join("standby")
+    }
+
+    /// The private directory that holds the snapshots.
+    pub(crate) fn snapshots(&self) -> PathBuf {
+        self.state.join("snapshots")
     }
 
     /// The files that an in-place update has deleted, until they have been checked for concurrent edits.

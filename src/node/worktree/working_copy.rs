@@ -165,7 +165,7 @@ impl WorkingCopy {
         let is_same = heads.iter().zip(targets).all(|(head, target)| *head == Some(*target));
         Ok(is_same
             && !self.is_moving
-            && !self.paths.intent().exists()
+            && !self.paths.is_updating()
             && !self.paths.other_tree.exists())
     }
 

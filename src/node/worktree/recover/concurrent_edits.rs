@@ -278,6 +278,6 @@ fn is_linked(new: &mut LastDirectory<'_>, path: &[u8], old: &Metadata) -> bool {
     found.is_ok_and(|found| (found.st_dev, found.st_ino) == (old.dev(), old.ino()))
 }
 
-fn is_same_inode(one: &Metadata, other: &Metadata) -> bool {
+pub fn is_same_inode(one: &Metadata, other: &Metadata) -> bool {
     (one.dev(), one.ino()) == (other.dev(), other.ino())
 }

@@ -11,6 +11,7 @@ use ecconfigd_base::time::timed;
 
 use self::intent::UpdateIntent;
 use self::remove_tree::{discard_other_tree, remove_tree};
+use crate::snapshots::recover_restore;
 use crate::swap::exchange::{exchange_trees, sync_exchange};
 use crate::swap::in_place;
 use crate::swap::single_file::FileSwap;
@@ -27,7 +28,9 @@ pub struct RecoveredUpdate {
 impl Updater<'_> {
     /// Finishes or discards an update left by a killed command.
     pub fn recover(&mut self) -> Result<RecoveredUpdate, Error> {
-        // This comes first, because it replaces the record of a trial with that of the swap back.
+        recover_restore(self.working_copy)?;
+
+        // This precedes the next step, because it replaces the record of a trial with that of the swap back.
         let has_reverted = self.undo_trial()?;
         let set_aside = self.finish_swap()?;
 

@@ -157,7 +157,7 @@ impl WorkingCopy {
     }
 
     /// The untracked files that git could track, and that have the `wanted` status: `Ignored` or `Unknown`.
-    fn untracked_files(
+    pub(crate) fn untracked_files(
         &self,
         checkout: &Checkout,
         base: &TreeFiles,

@@ -1,6 +1,7 @@
 //! Copies extended attributes (xattr(7)): ACLs, security labels and user attributes.
 
-use std::ffi::OsStr;
+use std::collections::BTreeMap;
+use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
 /// The access control list of a file or directory (acl(5)).
@@ -22,6 +23,12 @@ pub fn copy(old: &Path, new: &Path) {
     if !has_acl && inherited.any(|name| name == ACL) {
         remove_acl(new);
     }
+}
+
+/// The attributes of a file that can be read, by name.
+pub fn read(file: &Path) -> BTreeMap<OsString, Vec<u8>> {
+    let names = xattr::list(file).into_iter().flatten();
+    names.filter_map(|name| Some((name.clone(), xattr::get(file, name).ok()??))).collect()
 }
 
 /// Removes a file's ACL, if it has one.

@@ -8,7 +8,7 @@
 
 pub mod builder;
 pub mod exchange;
-mod extended_attributes;
+pub mod extended_attributes;
 pub mod in_place;
 pub mod new_file;
 pub mod plan;

@@ -81,7 +81,7 @@ pub fn create_plaintext(path: &Path, content: &[u8]) -> io::Result<()> {
     file.write_all(content)
 }
 
-fn create_new(path: &Path, permissions: u32) -> io::Result<File> {
+pub fn create_new(path: &Path, permissions: u32) -> io::Result<File> {
     OpenOptions::new().write(true).create_new(true).mode(permissions).open(path)
 }
 

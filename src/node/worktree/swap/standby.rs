@@ -137,7 +137,7 @@ impl<'a> Standby<'a> {
 }
 
 impl WorkingCopy {
-    pub(super) fn next_generation(&self) -> Generation {
+    pub(crate) fn next_generation(&self) -> Generation {
         self.generation.map_or(Generation::A, Generation::other)
     }
 
