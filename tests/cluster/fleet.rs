@@ -137,11 +137,11 @@ fn no_node_stays_on_a_revision_that_its_mail_server_did_not_confirm() {
         let before = if number == 0 { "good\n".to_owned() } else { format!("good {number}\n") };
         eventually("all nodes have the good revision", || all_at(&nodes, &before));
         push(&machines, number, &format!("{sabotage}\n"));
-        let stop = wait_for_stop(&machines);
+        wait_for_stop(&machines);
         eventually("all nodes have reverted", || all_at(&nodes, &before));
         let reverted = nodes.iter().filter(|node| node.log().contains("reverted to revision"));
         assert!(2 * reverted.count() > count, "{sabotage}");
-        push_fix(&machines, number, &stop, &format!("good {}\n", number + 1));
+        push_fix(&machines, number, &format!("good {}\n", number + 1));
     }
 
     // During the health checks, kill a member that some nodes poll, and restart half of the nodes.
@@ -155,26 +155,23 @@ fn no_node_stays_on_a_revision_that_its_mail_server_did_not_confirm() {
         node.kill();
         node.start();
     }
-    let stop = wait_for_stop(&machines);
+    wait_for_stop(&machines);
     eventually("all nodes have reverted", || all_at(&nodes, "good 3\n"));
-    push_fix(&machines, 0, &stop, "fixed\n");
+    push_fix(&machines, 0, "fixed\n");
     eventually("all nodes have the fix", || all_at(&nodes, "fixed\n"));
 }
 
 /// Returns the ID of the stopped change.
-fn wait_for_stop(machines: &Machines) -> String {
-    let stopped_change = || {
-        let status = machines.curl(0, "/subclusters/default/rollout").send().json();
-        status["stop"]["change"].as_str().map(str::to_owned)
-    };
-    eventually("the rollout stops", || stopped_change().is_some());
-    stopped_change().unwrap()
+fn wait_for_stop(machines: &Machines) {
+    eventually("the rollout stops", || {
+        machines.curl(0, "/subclusters/default/rollout").send().json()["stop"].is_object()
+    });
 }
 
-fn push_fix(machines: &Machines, member: usize, stop: &str, content: &str) {
+fn push_fix(machines: &Machines, member: usize, content: &str) {
     machines.catch_up(member);
     let clone = machines.git(member).clone_of("default");
     clone.write("a.conf", content);
     clone.commit("Fix a.conf");
-    succeeds(clone.git(&["push", "-o", &format!("retry={stop}")]));
+    succeeds(clone.git(&["push", "-o", "retry"]));
 }

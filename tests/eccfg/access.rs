@@ -24,12 +24,12 @@ fn writer_of_one_subcluster_cannot_end_a_stop_of_global() {
     node.write_etc("cluster.boot", "cluster_name=west\nnode_name=mta1\n");
     node.bootstrap("");
     node.ok("pull --auto");
-    let stopped = global.push_file("shared.conf", "# bad\n");
+    global.push_file("shared.conf", "# bad\n");
     node.ok("rollout abort");
 
     assert!(node.fails(3, &format!("{WESTERNER} rollout retry")).contains("westerner may not"));
     node.write("own.conf", "# mine\n");
-    let commit = format!("{WESTERNER} commit --add-all -m Mine --retry {stopped}");
+    let commit = format!("{WESTERNER} commit --add-all -m Mine --retry");
     assert!(text(&node.run(&commit)).contains("westerner may not"));
     assert_eq!(server.revision("west"), 1);
     node.fails(1, "rollout wait");

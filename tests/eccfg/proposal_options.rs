@@ -1,16 +1,15 @@
 //! What becomes of the rollout options of a proposal when it is approved.
 
 use ecconfigd_base::time::{format_utc, unix_now};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::fixture::machine::Machine;
 use crate::fixture::{Server, fails, succeeds};
 use crate::scheduled::{SECOND, site};
 
-/// Commits a change that waits, and returns its ID.
-fn waiting_change(server: &Server) -> String {
+fn stop_a_change(server: &Server, node: &Machine) {
     server.git().clone_of("default").push_file("bad.txt", "bad\n");
-    format!("{:.7}", server.bare("default", &["rev-parse", "boot"]))
+    node.ok("rollout abort");
 }
 
 fn propose_fix(server: &Server, options: &[&str]) {
@@ -22,49 +21,61 @@ fn propose_fix(server: &Server, options: &[&str]) {
     succeeds(clone.git(&arguments));
 }
 
-fn frozen_site() -> (Server, Machine) {
-    site("rollout { freeze = yes }")
-}
-
 #[test]
-fn retry_does_not_end_a_later_stop_of_the_same_change() {
-    let (server, node) = frozen_site();
-    let id = waiting_change(&server);
-    node.ok("rollout abort");
-    propose_fix(&server, &[&format!("retry={id}")]);
-    node.ok("rollout retry");
-    node.ok("rollout abort");
-    node.fails(12, &format!("approve fix {SECOND}"));
-}
-
-#[test]
-fn retry_by_the_approver_keeps_the_waves_of_the_author() {
-    let (server, node) = frozen_site();
-    let id = waiting_change(&server);
-    node.ok("rollout abort");
-    server.git().clone_of("global").push_file("ecconfigd.conf", "# no freeze\n");
-    propose_fix(&server, &["waves=50%", "bake=600"]);
-    let page = server
-        .curl_anonymous("/console/proposal?s=default&name=fix")
-        .args(["--user", "second:secret"])
-        .send()
-        .text();
-    assert!(
-        page.contains("until the stop ends") && page.contains(&format!("retry={id}")),
-        "{page}"
-    );
-    let printed = node.ok(&format!("approve fix --retry {id} {SECOND}"));
+fn retry_takes_effect_when_the_proposal_is_approved() {
+    let (server, node) = site("rollout { waves = ( \"50%\" ) bake = 600 }");
+    stop_a_change(&server, &node);
+    propose_fix(&server, &["retry"]);
+    assert!(node.ok("rollout").contains("stopped"));
+    let printed = node.ok(&format!("approve fix {SECOND}"));
     assert!(printed.contains("will roll out in waves"), "{printed}");
 }
 
 #[test]
-fn now_covers_the_change_that_the_author_has_included() {
-    let (server, node) = frozen_site();
-    let id = waiting_change(&server);
-    propose_fix(&server, &["now", &format!("include={id}")]);
+fn proposal_stays_urgent() {
+    let (server, node) = site("rollout { freeze = yes }");
+    propose_fix(&server, &["now"]);
     node.ok(&format!("approve fix {SECOND}"));
     node.ok("pull");
     assert!(node.has("fix.txt"));
+}
+
+/// A proposal shows the options that the server has decided on.
+#[test]
+fn undo_is_urgent_only_if_it_stops_a_change_or_restores_tested_files() {
+    let server = Server::start();
+    let undo = |selector: Value, propose: bool| {
+        let request = json!({
+            "expected_revision": server.revision("default"), "message": "Undo", "undo": selector, "propose": propose,
+        });
+        server.curl("/subclusters/default/commits").json("POST", request).json()
+    };
+    let is_urgent = |selector: Value| {
+        let name = undo(selector, true)["proposal"].as_str().unwrap().to_owned();
+        let proposal = server.curl(&format!("/subclusters/default/proposals/{name}")).send().json();
+        proposal["options"].as_array().unwrap().contains(&json!("now"))
+    };
+    let push = |subcluster: &str, path: &str, content: &str| {
+        server.git().clone_of(subcluster).push_file(path, content);
+    };
+
+    push("default", "second.txt", "2\n");
+    push("default", "third.txt", "3\n");
+    push("global", "ecconfigd.conf", "# only the settings\n");
+    assert!(is_urgent(json!({ "revision": 3 })), "the newest change");
+    assert!(!is_urgent(json!({ "revision": 2 })), "an older change");
+    assert!(is_urgent(json!({ "after": 1 })), "a rollback");
+    push("default", "third.txt", "4\n");
+    push("global", "shared.txt", "later\n");
+    assert!(!is_urgent(json!({ "revision": 4 })), "a change before one to global");
+
+    undo(json!({ "revision": 4 }), false);
+    assert!(!is_urgent(json!({ "revision": 5 })), "an undo");
+
+    push("global", "ecconfigd.conf", "rollout { freeze = yes }\n");
+    push("default", "sixth.txt", "6\n");
+    push("default", "seventh.txt", "7\n");
+    assert!(is_urgent(json!({ "revision": 6 })), "a change that is not stable");
 }
 
 #[test]
@@ -85,30 +96,29 @@ fn approval_ignores_no_option_in_silence() {
     ));
     server.git().clone_of("global").push_file("ecconfigd.conf", "approval { required = 2 }\n");
     propose_fix(&server, &[]);
-    let misspelled = json!({ "commit": "1".repeat(40), "options": ["wavs=10%"] });
+    let misspelled = json!({ "commit": "1".repeat(40), "options": ["nwo"] });
     let response = server.curl("/subclusters/default/proposals/fix").json("POST", misspelled);
     assert!(String::from_utf8(response.body).unwrap().contains("unknown push option"));
-    let printed = node.warns(&format!("approve fix --waves 10% {SECOND}"));
+    let printed = node.warns(&format!("approve fix --now {SECOND}"));
     assert!(printed.contains("your options have no effect"), "{printed}");
 }
 
 #[test]
 fn repeated_request_with_another_option_is_another_proposal() {
-    let (server, node) = frozen_site();
-    let id = waiting_change(&server);
-    node.ok("rollout abort");
+    let (server, node) = site("rollout { waves = ( \"50%\" ) bake = 600 }");
+    stop_a_change(&server, &node);
     let propose = |options: &[String]| {
         let request = json!({ "expected_revision": 2, "message": "Undo", "undo": { "revision": 2 }, "propose": true, "options": options });
         server.curl("/subclusters/default/commits").json("POST", request).json()["proposal"].clone()
     };
-    assert_ne!(propose(&[]), propose(&[format!("retry={id}")]));
+    assert_ne!(propose(&[]), propose(&["retry".to_owned()]));
 }
 
 #[test]
 fn approver_needs_full_write_access_to_change_the_pace() {
     let (server, node) = site("rollout { freeze = yes }\nwriters \"*\" { accounts = ( admin ) }");
     propose_fix(&server, &[]);
-    for option in ["--now", "--waves 100%"] {
+    for option in ["--now", "--retry"] {
         let printed = fails(node.run(&format!("approve fix {option} {SECOND}")));
         assert!(printed.contains("may not advance rollouts"), "{printed}");
     }

@@ -84,11 +84,10 @@ fn node_restarts_in_its_wave_and_again_when_it_leaves_the_release() {
     clone.push_file(ROOT, with_spool(&machine, "/sick"));
     let failed = format!("SpoolBase = \"/sick\"\n{old_line}\n");
     pull_until(&failed);
-    let stopped = format!("retry={}", server.bare("default", &["rev-parse", "boot"]).trim());
     machine.fails(1, "rollout wait");
     clone.write(ROOT, with_spool(&machine, "/new"));
     clone.commit("Use another spool");
-    succeeds(clone.git(&["push", "-o", &stopped]));
+    succeeds(clone.git(&["push", "-o", "retry"]));
     let passed = format!("{failed}SpoolBase = \"/new\"\n");
     pull_until(&passed);
     machine.ok("rollout abort");

@@ -180,16 +180,15 @@ fn stop_of_own_and_global_changes_survives_a_rename_and_ends_by_its_own_id() {
     site.nodes[1].ok("rollout abort");
     let status = site.status();
     assert!(status.contains("revert-revision --stop"), "{status}");
-    let id = &status.split_once("commit --retry ").unwrap().1[..7];
 
     succeeds(site.clone.git(&["mv", "new.conf", "renamed.conf"]));
     site.clone.commit("Rename");
     succeeds(site.clone.git(&["push"]));
-    assert!(site.status().contains(&format!("commit --retry {id}")), "{}", site.status());
+    assert!(site.status().contains("commit --retry"), "{}", site.status());
 
     global.write("shared.conf", "# fixed\n");
     global.commit("Fix");
-    succeeds(global.git(&["push", "-o", &format!("retry={id}")]));
+    succeeds(global.git(&["push", "-o", "retry"]));
     assert!(!site.status().contains("stopped"), "{}", site.status());
 }
 
@@ -421,7 +420,6 @@ fn without_waves_a_change_that_fails_on_most_nodes_stops_until_it_is_retried_by_
     assert!(text(&site.nodes[2].run(&format!("{undo} --dry-run"))).contains("\n-bad\n"));
     site.pull(1);
     eventually("the rollout stops", || site.status().contains("stopped"));
-    let stopped = site.server.bare("default", &["rev-parse", "boot"]);
 
     site.clone.write("a.conf", "fixed\n");
     site.clone.commit("Fix it");
@@ -431,9 +429,7 @@ fn without_waves_a_change_that_fails_on_most_nodes_stops_until_it_is_retried_by_
 
     site.clone.write("b.conf", "other\n");
     site.clone.commit("Retry it");
-    let refused = text(&site.clone.git(&["push", "-o", "retry=0123456"]));
-    assert!(refused.contains("cannot retry change 0123456"), "{refused}");
-    succeeds(site.clone.git(&["push", "-o", &format!("retry={stopped:.7}")]));
+    succeeds(site.clone.git(&["push", "-o", "retry"]));
     site.pull_all();
     assert_eq!(site.files(), ["fixed"; 3]);
 }
@@ -480,13 +476,13 @@ fn freeze_holds_back_everything_but_an_undo_and_now() {
     site.pull(1);
     assert_eq!(site.files()[1], "first");
     assert!(site.status().starts_with("Rollout of revision 3 is frozen.\n"), "{}", site.status());
-    let waiting = format!("{:.7}", site.server.bare("default", &["rev-parse", "boot"]));
     site.clone.git(&["pull"]);
     site.clone.write("a.conf", "urgent\n");
     site.clone.commit("Urgent");
-    let refused = text(&site.clone.git(&["push", "-o", "now"]));
-    assert!(refused.contains(&format!("{waiting} revision 3 of default by admin")), "{refused}");
-    succeeds(site.clone.git(&["push", "-o", "now", "-o", &format!("include={waiting}")]));
+    succeeds(site.clone.git(&["push", "-o", "now"]));
+    site.pull(1);
+    assert_eq!(site.files()[1], "first", "an urgent change must not take the frozen one along");
+    site.nodes[1].ok("rollout promote");
     site.pull_all();
     assert_eq!(site.files(), ["urgent"; 3]);
     assert!(site.nodes[0].ok("rollback --yes 2").contains("skips the waves"));
@@ -627,34 +623,6 @@ fn held_node_is_neither_updated_nor_awaited() {
 }
 
 #[test]
-fn commit_can_request_waves_when_the_settings_have_none() {
-    let site = Site::with_settings("");
-    site.nodes[2].write("a.conf", "second\n");
-    let printed = site.nodes[2].fails(1, "commit --waves canery -m Second");
-    assert!(printed.contains("invalid wave \"canery\""), "{printed}");
-    assert!(site.nodes[2].fails(1, "commit -n --waves canery").contains("invalid wave"));
-    site.nodes[2].ok("commit -n --waves canary,100%");
-    assert!(site.nodes[2].fails(1, "commit --bake 5 -m Second").contains("requires waves"));
-    site.nodes[2].ok("commit --waves canary,100% --bake 3600 -m Second");
-    eventually("the first wave has the revision", || {
-        site.pull_all();
-        site.files()[0] == "second"
-    });
-    site.pull_all();
-    assert_eq!(site.files()[1], "first");
-    let listed = site.nodes[0].fails(1, "nodes default");
-    assert!(listed.contains("  ok\n") && listed.contains("  pending\n"), "{listed}");
-    assert!(site.nodes[0].ok("nodes mta1").contains("\nGroups:       canary\n"));
-    site.server.wait_for_log("set custom waves for a revision of default");
-    site.nodes[2].ok("rollout promote");
-    site.pull_all();
-    assert_eq!(site.files(), ["second"; 3]);
-    eventually("the next revision has no waves", || {
-        site.status().contains("no waves are configured")
-    });
-}
-
-#[test]
 fn new_node_starts_with_the_stable_revision() {
     let site = Site::new("bake = 0");
     site.clone.push_file("a.conf", "second\n");
@@ -671,12 +639,11 @@ fn node_that_follows_a_restored_history_still_waits_for_its_wave() {
     site.server.bare("default", &["update-ref", "refs/heads/boot", &site.clone.rev("HEAD")]);
     site.server.signal(nix::sys::signal::Signal::SIGHUP);
     eventually("the server is back at revision 2", || site.status().starts_with("Revision 2 "));
+    site.server.git().clone_of("global").push_file("ecconfigd.conf", "rollout { freeze = yes }\n");
     site.clone.push_file("a.conf", "second\n");
-    site.clone.write("a.conf", "third\n");
-    site.clone.commit("Third");
-    assert!(site.clone.git(&["push", "-o", "waves=canary"]).status.success());
+    site.clone.push_file("a.conf", "third\n");
     site.pull(1);
-    assert_eq!(site.files()[1], "second");
+    assert_eq!(site.files()[1], "first");
 }
 
 #[test]
@@ -743,8 +710,8 @@ fn stop_whose_lines_a_job_keeps_changing_can_be_ended_as_the_error_says() {
     node.ok("rollout abort");
     site.clone.push_file("job.txt", "2\n");
     let printed = node.fails(1, &format!("revert-revision --yes --stop {id}"));
-    let retry = format!("revert-revision --retry {id}");
-    assert!(printed.contains("`eccfg rollback 2`") && printed.contains(&retry), "{printed}");
+    let retry = "revert-revision --retry";
+    assert!(printed.contains("`eccfg rollback 2`") && printed.contains(retry), "{printed}");
     node.ok(&format!("{retry} 3 --yes"));
     let reverted = site.server.bare("default", &["rev-parse", "boot~3"]);
     assert!(!node.ok("changes").contains(&reverted[..7]));
@@ -848,26 +815,4 @@ fn offer_to_replace_a_stop_of_global_lists_what_waits_in_the_subcluster() {
     node.write("a.conf", "mine\n");
     let (_, shown) = node.interact("commit -m Mine", &[("in their place? (y/n) ", "y")]);
     assert!(shown.split_once("in their place?").unwrap().0.contains("queued.txt"), "{shown}");
-}
-
-#[test]
-fn including_a_waiting_change_needs_the_right_to_promote_it() {
-    let site = Site::new("freeze = yes");
-    let waiting = site.clone.push_file("a.conf", "second\n");
-    let create = ["passwd", "--create", "--force", "--role", "administrator", "netops"];
-    succeeds(site.server.ecconfigd(&create, "secret\n"));
-    let rules = "rollout { freeze = yes }\nwriters \"a.conf\" { accounts = ( admin ) }\n";
-    site.server.git().clone_of("global").push_file("ecconfigd.conf", rules);
-    let netops =
-        site.server.git().at(format!("https://netops:secret@{}/config", site.server.address));
-    let clone = netops.clone_of("default");
-    clone.write("b.conf", "harmless\n");
-    clone.commit("Change another file");
-
-    let refused = text(&clone.git(&["push", "-o", "now", "-o", &format!("include={waiting}")]));
-
-    assert!(refused.contains("may not advance rollouts"), "{refused}");
-    site.pull_all();
-    assert_eq!(site.files(), ["first"; 3]);
-    succeeds(clone.git(&["push"]));
 }

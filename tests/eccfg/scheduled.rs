@@ -153,30 +153,21 @@ fn due_changes_are_deployed_or_cancelled_with_a_reason() {
 }
 
 #[test]
-fn now_overrides_only_a_freeze_that_its_author_knew() {
+fn urgent_change_that_is_due_behind_another_is_reported() {
     let receiver = "mail { to = ( \"postmaster@example.com\" ) server = \"127.0.0.1:1\" \
                     events = ( change_warning ) }";
     let server = Server::start();
     let node = Machine::of(&server);
-    let global = server.git().clone_of("global");
-    let freeze = |value| {
-        global.push_file("ecconfigd.conf", format!("{receiver}\nrollout {{ freeze = {value} }}\n"))
-    };
-    freeze("yes");
-    node.write("surprised.txt", "new\n");
-    let surprised = name_in(&node.ok("commit --add-all --now --at +61m -m Surprised"));
-    freeze("no");
-    freeze("yes");
-    node.write("informed.txt", "new\n");
-    node.ok("commit --add-all --now --at +60m -m Informed");
+    let settings = format!("{receiver}\nrollout {{ freeze = yes }}\n");
+    server.git().clone_of("global").push_file("ecconfigd.conf", settings);
+    node.write("urgent.txt", "new\n");
+    node.ok("commit --add-all --now --at +60m -m Urgent");
+    server.git().clone_of("default").push_file("frozen.txt", "new\n");
     let server = restart_later(server, 61);
     wait_until_none_is_pending(&server);
     assert_eq!(server.revision("default"), 3);
-    let audit = server.curl("/audit").send().text();
-    assert_eq!(audit.matches("skipped the waves").count(), 1, "{audit}");
-    assert!(audit.contains(&format!("did not skip the waves for change {surprised}")), "{audit}");
     let notifications = server.curl("/console/notifications").send().text();
-    assert!(notifications.contains("a freeze was set after it was scheduled"), "{notifications}");
+    assert!(notifications.contains("waits behind earlier changes in default"), "{notifications}");
 }
 
 #[test]

@@ -160,13 +160,12 @@ fn push_tells_its_author_how_the_change_reaches_the_nodes() {
     expect(printed, &["is held back", "aborted by admin", "eccfg rollout retry"]);
     assert_eq!(assignment(&server, "mta1")["is_stopped"], true);
     assert!(assignment(&server, "mta1")["newest"].is_null());
-    let retry = format!("retry={}", aborted["stop"]["change"].as_str().unwrap());
-    let printed = push(&clone, "a.conf", "c\n", &["-o", &retry]);
+    let printed = push(&clone, "a.conf", "c\n", &["-o", "retry"]);
     expect(printed, &["in waves", "this also rolls out revision 4"]);
     assert_eq!(assignment(&server, "mta2")["release"]["own"]["revision"], 1);
-    let include = format!("include={}", clone.rev("HEAD"));
-    let printed = push(&clone, "c.conf", "c\n", &["-o", "now", "-o", &include]);
-    expect(printed, &["All nodes", "warning: this also rolls out revision 5"]);
+    push(&clone, "c.conf", "c\n", &["-o", "now"]);
+    assert_eq!(assignment(&server, "mta2")["release"]["own"]["revision"], 1);
+    assert_eq!(command("promote", &status(&server)["release"]).status, 200);
     assert_eq!(assignment(&server, "mta2")["release"]["own"]["revision"], 6);
 
     push(&clone, "a.conf", "unconfirmed\n", &[]);
@@ -344,11 +343,4 @@ fn retry_of_an_earlier_stop_is_rejected() {
 
     let request = json!({ "command": "retry", "release": release, "stop_time": time - 1 });
     assert_eq!(server.curl(ROLLOUT).json("POST", request).status, 409);
-    let stopped = clone.rev("HEAD");
-    clone.write("a.conf", "b\n");
-    clone.commit("Fix");
-    let retry = |time: u64| clone.git(&["push", "-o", &format!("retry={stopped}@{time}")]);
-    assert!(text(&retry(time - 1)).contains("has stopped again"));
-    succeeds(retry(time));
-    assert_eq!(status(&server)["state"], "running");
 }

@@ -39,10 +39,6 @@ pub struct RolloutStatus {
     /// to the settings alone are omitted.
     #[serde(skip_serializing_if = "is_default")]
     pub includes: Vec<IncludedRevision>,
-    /// The ID of the newest change that is not assigned to all nodes yet. A commit with `now` has to include it.
-    #[schemars(with = "Option<crate::ObjectIdSchema>")]
-    #[serde(skip_serializing_if = "is_default")]
-    pub newest_waiting: Option<Id>,
     /// Why the rollout is stopped, paused, blocked, restarted too often or waiting for a maintenance window, on one line.
     pub reason: Option<String>,
     /// The current wave, starting at 1; `None` before the first wave and after the last.

@@ -120,36 +120,6 @@ impl ScheduleFacts {
     }
 }
 
-/// What has happened since a change was scheduled, as far as its rollout options are concerned.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct RolloutFacts {
-    /// Whether changes that its author has not confirmed have yet to reach all nodes.
-    pub has_unconfirmed_changes: bool,
-    /// Whether a freeze applies that has not been in force ever since.
-    pub has_later_freeze: bool,
-}
-
-/// Why a scheduled change loses its `--now`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[expect(missing_docs, reason = "the message of each variant documents it")]
-pub enum LostNow {
-    #[error("it would take other changes along")]
-    OtherChanges,
-    #[error("a freeze was set after it was scheduled")]
-    LaterFreeze,
-}
-
-impl RolloutFacts {
-    /// `--now` overrides only what its author could know.
-    pub fn lost_now(self) -> Option<LostNow> {
-        if self.has_later_freeze {
-            Some(LostNow::LaterFreeze)
-        } else {
-            self.has_unconfirmed_changes.then_some(LostNow::OtherChanges)
-        }
-    }
-}
-
 /// A change that is kept only to show why it was cancelled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CancelledChange<'a> {
@@ -249,16 +219,6 @@ mod tests {
             ScheduleFacts { has_pending_predecessor: true, conflict: Some("a".into()), ..ready() };
         assert_eq!(facts.decide(AT), Wait);
         assert_eq!(facts.decide(AT + GRACE_PERIOD + 1), Cancel(CancelReason::Missed));
-    }
-
-    #[test]
-    fn now_overrides_only_what_its_author_could_know() {
-        let unchanged = RolloutFacts::default();
-        assert_eq!(unchanged.lost_now(), None);
-        let busy = RolloutFacts { has_unconfirmed_changes: true, ..unchanged };
-        assert_eq!(busy.lost_now(), Some(LostNow::OtherChanges));
-        let frozen = RolloutFacts { has_later_freeze: true, ..unchanged };
-        assert_eq!(frozen.lost_now(), Some(LostNow::LaterFreeze));
     }
 
     #[test]

@@ -32,7 +32,7 @@ pub use reference::{EXAMPLE_FILE, help_page, reference};
 pub use rule_warnings::RuleSurvey;
 pub use stanzas::{
     ApprovalSettings, ClusterSettings, EventChannel, EventKind, EventReceiver, GateMode,
-    InconclusivePolicy, MAX_BAKE, MAX_PROBE_ENDPOINTS, MAX_PROBE_RECIPIENTS, Mail, MetricsSettings,
+    InconclusivePolicy, MAX_PROBE_ENDPOINTS, MAX_PROBE_RECIPIENTS, Mail, MetricsSettings,
     NodeGroup, NodeSettings, PerSubcluster, ProbeSettings, RolloutSettings, Settings,
     ValidationAction, ValidationSettings, Webhook, WriterSettings, is_helo_name, is_probe_address,
     probe_endpoint, wave_percent,

@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, HashSet};
 
 use ecconfigd_git::file_history::CommittedFile;
+use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::config::{
     Diagnostic, OptionAssignment, ParseError, Scope, Span, Stanza, Statement, Value, Word, decode,
     parse_strict,
@@ -116,6 +117,7 @@ impl Reader<'_> {
         self.require_groups(&settings);
         self.check_windows(&settings);
         self.limit_probes();
+        self.reject_global_rollout();
         settings
     }
 
@@ -201,6 +203,16 @@ impl Reader<'_> {
             }
         }
         approval
+    }
+
+    /// Such a stanza would have no effect, although its author may rely on its freeze.
+    fn reject_global_rollout(&mut self) {
+        let names = self.file.stanzas("rollout").filter_map(|stanza| stanza.argument);
+        for name in names.filter(|name| name.text == GLOBAL) {
+            let error = invalid(name.span, "global has no rollouts of its own".to_owned());
+            let help = "a change to global follows the rollout stanza of each subcluster";
+            self.errors.push(error.with_help(help));
+        }
     }
 
     fn overrides(&self) -> Vec<(String, Span)> {
@@ -467,6 +479,11 @@ mod tests {
         assert_eq!(["west", "east"].map(|name| settings.nodes.of(name).confirm), [5, 30]);
         assert_eq!(*valid("").validation.of("west"), ValidationSettings::default());
         assert_eq!(valid("").nodes.of("east").confirm, 60);
+    }
+
+    #[test]
+    fn global_cannot_have_a_rollout_stanza() {
+        assert!(error(r#"rollout "global" { freeze = yes }"#).contains("no rollouts of its own"));
     }
 
     #[test]

@@ -292,7 +292,7 @@ mod tests {
     #[test]
     fn unknown_subcluster_has_one_warning() {
         for text in [
-            r#"rollout "wset" { freeze = yes }  rollout "west" { }  rollout "global" { }"#,
+            r#"rollout "wset" { freeze = yes }  rollout "west" { }"#,
             r#"probe "wset" { }"#,
             r#"approval "wset" { paths = ( "a" "b" ) }"#,
             r#"writers "*" { subcluster = wset  accounts = ( admin ) }"#,

@@ -22,7 +22,7 @@ use crate::window::{MaintenanceWindow, is_zone_name};
 
 const DAY: u32 = ecconfigd_base::time::DAY as u32;
 /// Maximum bake time of a wave, in seconds.
-pub const MAX_BAKE: u32 = DAY;
+const MAX_BAKE: u32 = DAY;
 /// Maximum number of endpoints that a node probes.
 pub const MAX_PROBE_ENDPOINTS: usize = 16;
 /// Maximum length of `accept` and of `reject`. Mail servers slow down a client after about ten rejections.
@@ -280,13 +280,7 @@ stanza! {
         "max_failed" => max_failed: u32 = Integer { from: 0, to: 20_000, default: 0 },
         /// How many nodes of a wave may update at the same time.
         "at_once" => at_once: u32 = Integer { from: 1, to: 20_000, default: 20 },
-        /// Whether updated nodes revert to the stable release (`back`) or keep the new one (`stop`) when the rollout
-        /// stops.
-        "on_failure" => reverts_on_failure: bool = OneOf {
-            choices: &[("back", true), ("stop", false)],
-            default: true,
-        },
-        /// Whether new revisions are held back from all nodes, except for an undo or a commit with `--now`.
+        /// Whether new revisions are held back from all nodes, except for urgent changes, such as those with `--now`.
         "freeze" => is_frozen: bool = OneOf {
             choices: &[("yes", true), ("no", false)],
             default: false,

@@ -38,7 +38,5 @@ pub use push_rules::{
     authorize_creation, entry_rejection_reason, is_ordinary_ref, measure_running,
     targets_live_config, validate_push,
 };
-pub use settings::{
-    active_settings, has_later_freeze, is_settings_only, may_change_rules, settings_on_disk,
-};
+pub use settings::{active_settings, is_settings_only, may_change_rules, settings_on_disk};
 pub use store::ConfigStore;

@@ -70,42 +70,6 @@ pub fn active_settings(store: &ConfigStore) -> Result<Arc<ActiveSettings>, Error
     Ok(active)
 }
 
-/// Whether one of these subclusters is frozen, but has not been in every revision of `global` from `since` on. Blocks.
-pub fn has_later_freeze(
-    store: &ConfigStore,
-    subclusters: &[&str],
-    since: Id,
-) -> Result<bool, Error> {
-    let is_frozen =
-        |active: &ActiveSettings, name: &str| active.settings.rollout.of(name).is_frozen;
-    let active = active_settings(store)?;
-    let frozen: Vec<&str> =
-        subclusters.iter().copied().filter(|name| is_frozen(&active, name)).collect();
-    if frozen.is_empty() {
-        return Ok(false);
-    }
-
-    let global = store.get(GLOBAL)?;
-    let newest = global.snapshot().head.map_or(0, |head| head.revision);
-    let Some(first) = global.revision_of(since) else { return Ok(true) };
-    global.read(|repository| {
-        let mut last_file = None;
-        for commit in (first..=newest).filter_map(|number| global.revision_commit(number)) {
-            let tree = repository.find_commit(commit)?.tree()?;
-            let file = tree.get_name(SETTINGS_NAME).map(|entry| entry.id());
-            if last_file == Some(file) {
-                continue;
-            }
-            last_file = Some(file);
-            let then = settings_at(repository, commit.into())?;
-            if frozen.iter().any(|name| !is_frozen(&then, name)) {
-                return Ok(true);
-            }
-        }
-        Ok(false)
-    })
-}
-
 /// Whether a change alters the rules that authorize requests, or that cannot be determined. Blocks.
 pub fn may_change_rules(
     store: &ConfigStore,

@@ -25,7 +25,8 @@ use ecconfigd_replication::Submission;
 use ecconfigd_repository as repository;
 use ecconfigd_settings::Settings;
 use ecconfigd_state::{
-    AuditEvent, ChangePart, Credential, Grant, Rejection, State, TransitionStep, WaitingChange,
+    AuditEvent, ChangeOptions, ChangePart, Credential, Grant, Rejection, State, TransitionStep,
+    WaitingChange,
 };
 use parking_lot::Mutex;
 
@@ -374,15 +375,17 @@ fn try_approve(
     let verb = if is_new { "approved" } else { "merged" };
     submission.intent = describe(verb, &review.record, Some(&review.facts.digest));
     if is_final {
-        // Replacing the author's pace is a promotion.
-        let requested = options.requested();
-        if requested.now || requested.plan.is_some() {
+        // Hurrying somebody else's change is a promotion.
+        let ChangeOptions { now, retry, .. } = options.recorded;
+        if now {
             for part in &review.record.change.parts {
                 app.authorize(caller.actor(), Action::DirectRollout(&part.subcluster))?;
             }
         }
-        let options =
-            PushOptions { inherited: review.record.change.options.clone(), ..options.clone() };
+        let mut recorded = review.record.change.options.clone();
+        recorded.now |= now;
+        recorded.retry |= retry;
+        let options = PushOptions { recorded, ..options.clone() };
         moves = commit(administrator, &review, &options, submission, &mut status)?;
     } else if is_new {
         let step = TransitionStep::Approve { account: record.account, binding: record.binding };

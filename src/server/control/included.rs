@@ -1,35 +1,11 @@
 //! Lists the revisions that a rollout includes.
 
 use ecconfigd_api::{IncludedRevision, RolloutStatus};
-use ecconfigd_base::print::printable;
 use ecconfigd_changes::is_settings_only;
-use ecconfigd_fleet::rollout::CommittedChange;
-use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::browse::revision_info;
 
-use crate::{App, rollouts};
-
-/// The value of [`RolloutStatus::newest_waiting`]. A change that has arrived since `listed` was read is left out, so
-/// that nobody confirms it unseen. Blocks.
-pub fn newest_waiting(app: &App, subcluster: &str, listed: &[IncludedRevision]) -> Option<Id> {
-    let waiting = rollouts::waiting(app, subcluster);
-    let is_listed = |id: &Id| listed.iter().any(|included| included.change == *id);
-    waiting.iter().map(CommittedChange::id).rfind(is_listed)
-}
-
-/// Describes a revision on one line. Blocks.
-pub(crate) fn summary(app: &App, name: &str, commit: Id) -> Option<String> {
-    let subcluster = app.store.get_if_open(name)?.ok()?;
-    let info = revision_info(&subcluster, subcluster.revision_of(commit)?).ok()?;
-    let text = format!(
-        "revision {} of {name} by {}: {}",
-        info.number,
-        app.author(name, &info),
-        info.subject()
-    );
-    Some(printable(text.as_bytes()).to_string())
-}
+use crate::App;
 
 /// The value of [`RolloutStatus::includes`]. Omits revisions that this member cannot read. Blocks.
 pub fn revisions(app: &App, status: &RolloutStatus) -> Vec<IncludedRevision> {

@@ -10,12 +10,12 @@ use ecconfigd_api::{AuditAction, ErrorCode, Problem, ProposalStatus};
 use ecconfigd_base::message::Message;
 use ecconfigd_base::time::utc;
 use ecconfigd_base::tunable::Tunable;
+use ecconfigd_changes::active_settings;
 use ecconfigd_changes::proposals::{MergeOutcome, Review};
-use ecconfigd_changes::{active_settings, has_later_freeze};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::{self, Action};
 use ecconfigd_policy::schedule::{
-    CancelReason, CancelledChange, RolloutFacts, ScheduleDecision, ScheduleFacts, expiry_times,
+    CancelReason, CancelledChange, ScheduleDecision, ScheduleFacts, expiry_times,
 };
 use ecconfigd_replication::Submission;
 use ecconfigd_repository as repository;
@@ -226,46 +226,32 @@ fn deploy(
         format!("deployed change {} to {subcluster}, as scheduled for {}", record.name, utc(at))
     });
 
-    let mut options = record.change.options.clone();
-    let stopped = rollouts::stopped_among(app, &reached_subclusters(state, record));
-    let mut delays = Vec::new();
-    if !stopped.is_empty() && options.reverts.is_empty() {
-        let delay = format!(
-            "is committed, but is held back in {} until somebody ends the stop there",
-            stopped.join(" and ")
-        );
-        delays.push(delay);
-    }
-    if options.now
-        && let Some(reason) = rollout_facts(app, record)?.lost_now()
-    {
-        options.now = false;
-        let delay = format!("is deployed without --now, because {reason}");
-        delays.push(delay);
-        submission.intent.extend(events(record, |subcluster| {
-            format!("did not skip the waves for change {} to {subcluster}: {reason}", record.name)
-        }));
-    }
-    if !delays.is_empty() {
-        notifications::report_delay(app, record, &delays.join(", and "))?;
+    if let Some(delay) = delay_of(app, state, record) {
+        notifications::report_delay(app, record, &delay)?;
     }
 
-    let options = PushOptions { inherited: options, ..PushOptions::default() };
+    let options = PushOptions { recorded: record.change.options.clone(), ..PushOptions::default() };
     approval::commit(author, review, &options, submission, status).map(drop)
 }
 
-/// Blocks.
-fn rollout_facts(app: &App, record: &WaitingChange) -> Result<RolloutFacts, Error> {
+/// Why the change will not reach the nodes when its author expects it. Nobody is there to read the notice. Blocks.
+fn delay_of(app: &App, state: &State, record: &WaitingChange) -> Option<String> {
     let options = &record.change.options;
-    let mut waiting = rollouts::waiting(app, record.subcluster());
-    waiting.retain(|change| !change.is_among(&options.reverts));
-    let state = app.log.state();
-    let reached = reached_subclusters(&state, record);
-    Ok(RolloutFacts {
-        has_unconfirmed_changes: waiting
-            .last()
-            .is_some_and(|newest| Some(newest.id()) != options.includes),
-        has_later_freeze: has_later_freeze(&app.store, &reached, record.settings)?,
+    let (stopped, mut others): (Vec<&str>, Vec<&str>) = reached_subclusters(state, record)
+        .into_iter()
+        .partition(|name| rollouts::local_status(app, name).stop.is_some());
+    if !stopped.is_empty() && options.reverts.is_empty() {
+        return Some(format!(
+            "is committed, but is held back in {} until somebody ends the stop there",
+            stopped.join(" and ")
+        ));
+    }
+    others.retain(|name| options.now && rollouts::is_anything_ahead(app, name, options));
+    (!others.is_empty()).then(|| {
+        format!(
+            "is committed, but waits behind earlier changes in {}, although it is urgent",
+            others.join(" and ")
+        )
     })
 }
 

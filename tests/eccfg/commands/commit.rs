@@ -11,7 +11,6 @@ use crate::fixture::{Server, succeeds};
 fn commit_reports_waves_and_freezes_that_the_node_has_not_pulled() {
     for (rollout, options, expected) in [
         ("waves = ( \"50%\" )", "", "will roll out in waves. To follow it, run `eccfg rollout "),
-        ("bake = 1", "--waves 50%", "will roll out in waves"),
         ("freeze = yes", "", "Rollouts of default are frozen."),
         ("freeze = yes", "--now", "on their next pull"),
     ] {

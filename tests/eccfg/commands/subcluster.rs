@@ -9,7 +9,7 @@ fn copy_takes_the_options_of_a_commit_and_waits_behind_a_stop() {
     let machine = Machine::of(&server);
     machine.ok("subcluster create west");
     server.git().clone_of("global").push_file("ecconfigd.conf", "rollout { freeze = yes }\n");
-    let stopped = server.git().clone_of("west").push_file("default/bad.conf", "# bad\n");
+    server.git().clone_of("west").push_file("default/bad.conf", "# bad\n");
     machine.ok("rollout abort --subcluster west");
     let source = server.git().clone_of("default");
     source.push_file("default/new.conf", "# 1\n");
@@ -18,8 +18,7 @@ fn copy_takes_the_options_of_a_commit_and_waits_behind_a_stop() {
     source.push_file("default/new.conf", "# 2\n");
     assert!(machine.ok("subcluster copy --at +90m default west").contains("Scheduled change"));
     source.push_file("default/other.conf", "# 3\n");
-    let retried =
-        machine.run(&format!("subcluster copy -m Promote --retry {stopped} default west"));
+    let retried = machine.run("subcluster copy -m Promote --retry default west");
     assert!(retried.status.success(), "{}", text(&retried));
     assert_eq!(server.bare("west", &["log", "-1", "--format=%s", "boot"]).trim(), "Promote");
     assert!(!machine.ok("rollout --subcluster west").contains("stopped"));

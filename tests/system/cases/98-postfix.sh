@@ -87,7 +87,7 @@ check_output 'ermission denied' "other users cannot reach the helper" \
 # shellcheck disable=SC2016 # the host's shell expands it
 check "a good change rolls out" as_reader '
     echo "message_size_limit = 20000000" >>$conf/default/postfix/main.cf
-    eccfg commit --bake 5 --message "Accept larger messages"
+    eccfg commit --message "Accept larger messages"
     eccfg rollout wait'
 check_equal 20000000 "$(in_host postconf -h message_size_limit)" "the agent has installed it through the helper"
 check_equal 0 "$(count refused)" "no mail was refused so far"

@@ -108,9 +108,6 @@ pub struct CommitResult {
     /// If the diff is shown, the earlier revisions that would go out too.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub includes: Vec<IncludedRevision>,
-    /// With `includes`, the ID for `--include`, or null if there is none.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub newest_waiting: Option<Option<String>>,
     /// Only for `eccfg cherry-pick`: the revision to apply.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub from: Option<SubclusterRevision>,

@@ -29,47 +29,15 @@ pub struct ChangePart {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ChangeOptions {
-    /// Whether to skip the waves, a freeze and the maintenance windows.
+    /// Whether the change is urgent: it has `--now`, or is an undo that the server has found urgent at submission.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub now: bool,
-    /// Overrides of the plan.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub plan: Option<PlanRequest>,
-    /// The newest waiting change that the author has confirmed. `now` and `plan` also cover it and the earlier ones.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub includes: Option<Id>,
-    /// The stop that this change retries.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub retries: Option<StopId>,
+    /// Whether the change retries the subclusters that it reaches, when its commit lands.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub retry: bool,
     /// The changes that this change undoes, each by all of its parts that still existed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub reverts: Vec<Id>,
-}
-
-impl ChangeOptions {
-    /// The options with which a proposal is committed. Each of its author's applies unless the approver replaces it.
-    #[must_use]
-    pub fn amended_by(&self, approver: Self) -> Self {
-        let reverts = [&self.reverts[..], &approver.reverts].concat();
-        // `now` skips the waves, so it cannot be combined with a plan, or with a retry, which starts at the first wave.
-        // In such a conflict, here and below, the approver's choice wins.
-        if approver.now && !self.now {
-            return Self { reverts, ..approver };
-        }
-        let mut plan = approver.plan.or_else(|| self.plan.clone());
-        if let (Some(plan), Some(own)) = (&mut plan, &self.plan) {
-            plan.bake = plan.bake.or(own.bake);
-            if plan.waves.is_empty() {
-                plan.waves.clone_from(&own.waves);
-            }
-        }
-        let retries = approver.retries.or_else(|| self.retries.clone());
-        let now = self.now && plan.is_none() && retries.is_none();
-        // The author has confirmed the waiting changes only for the author's own pace, and before any later stop.
-        let is_same_pace = now == self.now && plan == self.plan && retries == self.retries;
-        let includes = approver.includes.or(self.includes.filter(|_| is_same_pace));
-        Self { now, plan, includes, retries, reverts }
-    }
 }
 
 /// Identifies a stop.
@@ -209,17 +177,15 @@ impl Requests {
     /// deployment at that moment.
     pub(super) fn of(
         log: &dyn ChangeLog,
-        subcluster: &str,
+        _subcluster: &str,
         mut changes: Vec<CommittedChange>,
         arrived: &[CommittedChange],
     ) -> Self {
         let is_now = |change: &CommittedChange| change.options.now && arrived.contains(change);
-        let has_override =
-            |change: &CommittedChange| is_now(change) || change.options.plan.is_some();
         let by_settings = Self { is_urgent: false, plans: vec![PlanRequest::default()] };
         let reverted = reverted(&changes);
         changes.retain(|change| !change.is_among(&reverted));
-        if !changes.iter().any(has_override) {
+        if !changes.iter().any(is_now) {
             return by_settings;
         }
 
@@ -230,36 +196,14 @@ impl Requests {
                 continue;
             }
             requests.is_urgent &= is_now(&change);
-            let plan = change.options.plan.clone().unwrap_or_default();
+            let plan = PlanRequest::default();
             if !requests.plans.contains(&plan) {
                 requests.plans.push(plan);
-            }
-            if has_override(&change) {
-                remove_included(&mut changes, &change, subcluster);
             }
         }
         // There is no plan if every change was only to the settings.
         if requests.plans.is_empty() { by_settings } else { requests }
     }
-}
-
-/// Removes those of the `earlier` changes in `subcluster` that the author of `change` has seen and confirmed.
-fn remove_included(earlier: &mut Vec<CommittedChange>, change: &CommittedChange, subcluster: &str) {
-    let Some(included) = change.options.includes else { return };
-    let Some(newest) = earlier.iter().rfind(|other| other.is_among(&[included])) else { return };
-    let last_confirmed = newest.number;
-    // A joint change lists its subcluster first, so this is `global` only for a change to `global` alone.
-    let committed_to = &change.parts[0].subcluster;
-    let was_shown = |other: &CommittedChange| {
-        if committed_to == GLOBAL {
-            // The author saw the waiting changes to `global`, but not what they or others change in a subcluster.
-            subcluster == GLOBAL || !other.has_part_in(subcluster)
-        } else {
-            // The author saw everything that waits in that one subcluster.
-            committed_to == subcluster
-        }
-    };
-    earlier.retain(|other| other.number > last_confirmed || !was_shown(other));
 }
 
 /// Every range of revisions is one change, whose files cannot be read.
@@ -285,48 +229,5 @@ impl ChangeLog for Unrecorded {
         _: ReleaseId,
     ) -> Option<Vec<BTreeSet<String>>> {
         Some(vec![BTreeSet::new(), ["unaffected1", "unaffected2"].map(str::to_owned).into()])
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn options(words: &str) -> ChangeOptions {
-        let mut options = ChangeOptions::default();
-        for word in words.split_whitespace() {
-            match word {
-                "now" => options.now = true,
-                "waves" => options.plan.get_or_insert_default().waves = vec!["canary".into()],
-                "include" => options.includes = Some(Id::ZERO),
-                "revert" => options.reverts = vec![Id::ZERO],
-                "retry" => {
-                    options.retries =
-                        Some(StopId { subcluster: GLOBAL.into(), change: Id::ZERO, generation: 0 })
-                }
-                bake => options.plan.get_or_insert_default().bake = Some(bake.parse().unwrap()),
-            }
-        }
-        options
-    }
-
-    #[test]
-    fn approver_replaces_only_the_options_that_conflict() {
-        for (author, approver, expected) in [
-            ("now include revert", "", "now include revert"),
-            ("now include", "now", "now include"),
-            ("now include revert", "600", "600 revert"),
-            ("now", "retry", "retry"),
-            ("waves 300 include", "retry", "waves 300 retry"),
-            ("waves 300 retry include", "9", "waves 9 retry"),
-            ("300", "waves", "waves 300"),
-            ("waves retry include revert", "now", "now revert"),
-        ] {
-            assert_eq!(
-                options(author).amended_by(options(approver)),
-                options(expected),
-                "{author}, {approver}"
-            );
-        }
     }
 }

@@ -136,7 +136,7 @@ impl Plan {
             at_once: rollout.at_once,
             // The timeout applies twice: once to the reload, and once to the mail server becoming healthy.
             node_timeout: 2 * settings.nodes.of(subcluster).confirm + NODE_TIMEOUT,
-            reverts_on_failure: rollout.reverts_on_failure,
+            reverts_on_failure: true,
         }
     }
 

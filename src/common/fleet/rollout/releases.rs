@@ -59,8 +59,12 @@ pub(super) fn follow_commits(draft: &mut Draft<'_>) {
         stops::end_if_undone(draft, name);
     }
     stops::finish_deferred_reverts(draft);
-    for stop in arrivals.values().flatten().filter_map(|change| change.options.retries.as_ref()) {
-        stops::retry(draft, stop);
+    for (name, arrived) in &arrivals {
+        if arrived.iter().any(|change| change.options.retry)
+            && let Some(stop) = stops::stop_to_retry(&draft.states, name)
+        {
+            stops::retry(draft, &stop);
+        }
     }
 
     // Only now is it known which stops remain, and so which releases are free.

@@ -14,15 +14,9 @@ pub const FORCE_INVALID: &str = "force-invalid";
 pub const UNDO: &str = "undo";
 /// The push option that schedules a new proposal. Its value is an RFC 3339 time.
 pub const AT: &str = "at";
-/// The push option that deploys the revision to all nodes immediately.
+/// The push option that marks a change as urgent, so that it skips the waves, a freeze and the maintenance windows.
 pub const NOW: &str = "now";
-/// The push option that lists the waves of this revision's rollout, separated by commas.
-pub const WAVES: &str = "waves";
-/// The push option that sets the bake time of each wave, in seconds.
-pub const BAKE: &str = "bake";
-/// The push option that extends `now`, `waves` and `bake` to the waiting changes. Its value is the ID of the newest.
-pub const INCLUDE: &str = "include";
-/// The push option that retries a stopped rollout with this change. Its value is the ID of the stopped change.
+/// The push option that ends a stop when the change is committed, like `eccfg rollout retry`.
 pub const RETRY: &str = "retry";
 
 /// A push request, without its pack.

@@ -6,7 +6,6 @@ use ecconfigd_base::time::{
     parse_past, unix_now,
 };
 use ecconfigd_policy::schedule::{check_time, countdown};
-use ecconfigd_settings::MAX_BAKE;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
@@ -55,11 +54,6 @@ fn parse_until(text: &str) -> Result<i64, TimeError> {
 /// Parses the value of `--timeout` into seconds.
 pub fn parse_timeout(text: &str) -> Result<u64, DurationError> {
     parse_duration(text, 0..=365 * DAY)
-}
-
-/// Parses the value of `--bake` into seconds.
-pub fn parse_bake(text: &str) -> Result<u64, DurationError> {
-    parse_duration(text, 0..=MAX_BAKE.into())
 }
 
 /// Parses a time to look back to, as of now and in the user's zone.

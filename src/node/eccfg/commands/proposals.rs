@@ -56,17 +56,12 @@ pub fn approve(
     // Printed even with `--quiet`, because approving an unseen change is dangerous.
     print_warnings(&shown);
 
-    let mut push_options = options.deploy.push_options();
-    let may_ask = WaitingChanges::may_ask(session, &options.deploy);
-    if is_interactive || may_ask || options.dry_run {
+    if is_interactive || options.dry_run {
         let waiting = WaitingChanges::of(request_status(&mut remote, &shown.subcluster)?);
         waiting.print(session, &options.deploy, result);
         if options.dry_run {
             session.output.info("Dry run: nothing was approved.");
             return Ok(Completion::Done);
-        }
-        if may_ask && waiting.need_consent() {
-            push_options.extend(waiting.confirm(session, &options.deploy)?);
         }
         require_confirmation(session, !is_interactive, "Approve this proposal?")?;
         // The server may have closed the idle connection during the prompt.
@@ -75,7 +70,7 @@ pub fn approve(
 
     let commit = shown.commit;
     let digest = shown.digest;
-    let approval = ApprovalRequest { commit, digest, options: push_options };
+    let approval = ApprovalRequest { commit, digest, options: options.deploy.push_options() };
     let approved: ProposalStatus = remote.send(Method::POST, &path, &approval)?;
     report_approval(session, options, &approved, result);
     wait_if_committed(session, options, approved)

@@ -1,10 +1,7 @@
 //! Shows a drafted change and what else would go out with it, and asks for the user's consent.
 
-use ecconfigd_agent::{fetch_newest, settings_at};
 use ecconfigd_api::output::CommitResult;
 use ecconfigd_api::{IncludedRevision, RolloutStatus};
-use ecconfigd_fleet::rollout::PlanRequest;
-use ecconfigd_git::protocol::INCLUDE;
 use ecconfigd_validation::counted;
 use ecconfigd_worktree::{GLOBAL, WorkingCopy};
 
@@ -22,7 +19,7 @@ use crate::validate::Comparison;
 /// How a command wants its change to be reviewed.
 pub struct ReviewRequest<'a> {
     pub working_copy: &'a WorkingCopy,
-    /// The question that `--yes` answers. Without one, the change is shown only if another question comes up.
+    /// The question that `--yes` answers. Without one, the change is shown only in a dry run.
     pub question: Option<&'a str>,
     pub validation: DraftValidation,
 }
@@ -42,13 +39,11 @@ pub struct WaitingChanges {
     revisions: Vec<IncludedRevision>,
     /// The number of older ones, which the server has not listed.
     omitted: usize,
-    /// The ID with which `--include` confirms them.
-    newest: Option<String>,
 }
 
 impl Submitter<'_> {
-    /// Shows the draft for a dry run or before a question, and asks up to two: whether the rollout options also cover
-    /// the waiting changes, and the command's own. Returns whether to push the draft, which is false for a dry run.
+    /// Shows the draft for a dry run or before the command's question. Returns whether to push the draft, which is
+    /// false for a dry run.
     ///
     /// # Errors
     /// If the user declines, or there is a question and no terminal.
@@ -59,37 +54,27 @@ impl Submitter<'_> {
     ) -> Result<bool, Error> {
         let Self { session, options, .. } = *self;
         let is_shown = options.dry_run || request.question.is_some();
-        // The options of a proposal apply at another time, to other waiting changes.
-        let may_ask = WaitingChanges::may_ask(session, &options.deploy) && !self.must_propose();
-        if draft.parts.is_empty() || !(is_shown || may_ask) {
+        if draft.parts.is_empty() || !is_shown {
             return Ok(!options.dry_run);
         }
 
         let waiting = self.waiting_changes(draft)?;
-        let asks_about_waiting = may_ask && waiting.need_consent();
-        if is_shown || asks_about_waiting {
-            // `--quiet` must not hide the result of a dry run, or what a question is about.
-            let obeys_quiet = options.yes && !options.dry_run && !asks_about_waiting;
-            self.show(draft, obeys_quiet)?;
-            self.validate(draft, request)?;
-            if !(obeys_quiet && session.output.is_quiet) {
-                waiting.print(session, &options.deploy, &mut self.submission.result);
-            }
+        // `--quiet` must not hide the result of a dry run, or what a question is about.
+        let obeys_quiet = options.yes && !options.dry_run;
+        self.show(draft, obeys_quiet)?;
+        self.validate(draft, request)?;
+        if !(obeys_quiet && session.output.is_quiet) {
+            waiting.print(session, &options.deploy, &mut self.submission.result);
         }
         if options.dry_run {
-            self.check_waves(draft, request.working_copy)?;
             session.output.info("Dry run: nothing was committed.");
             return Ok(false);
         }
 
-        // Release the lock before each question, so that a user who walks away does not block updates.
-        if asks_about_waiting {
-            self.lock = None;
-            self.remote.push_options.extend(waiting.confirm(session, &options.deploy)?);
-        }
         if let Some(question) = request.question
             && !options.yes
         {
+            // A user who walks away must not block updates.
             self.lock = None;
             require_confirmation(session, options.yes, question)?;
         }
@@ -145,26 +130,6 @@ impl Submitter<'_> {
         Ok(())
     }
 
-    /// Checks `--waves` against the latest settings, as the server does for a push.
-    fn check_waves(
-        &mut self,
-        draft: &DraftChange<'_>,
-        working_copy: &WorkingCopy,
-    ) -> Result<(), Error> {
-        let Some(waves) = &self.options.deploy.waves else { return Ok(()) };
-        let words = waves.split([',', ' ']).filter(|word| !word.is_empty());
-        let plan = PlanRequest { waves: words.map(str::to_owned).collect(), bake: None };
-        self.lock()?;
-        let newest = fetch_newest(self.session.agent(), &mut self.remote, working_copy)?;
-        let global = working_copy.checkouts.len() - 1;
-        let settings = settings_at(&working_copy.checkouts[global].repository, newest[global]);
-        for part in &draft.parts {
-            let checked = plan.validate(&settings, &part.checkout.subcluster);
-            checked.map_err(|error| Error::refused(error.to_string(), []))?;
-        }
-        Ok(())
-    }
-
     /// Requests the earlier changes that would go out with the draft, except those that it undoes.
     fn waiting_changes(&mut self, draft: &DraftChange<'_>) -> Result<WaitingChanges, Error> {
         // The status of a subcluster also lists what waits in `global`.
@@ -209,22 +174,11 @@ pub fn validate_and_print(
 
 impl WaitingChanges {
     pub fn of(status: RolloutStatus) -> Self {
-        let newest = status.newest_waiting.map(|id| format!("{id:.7}"));
         Self {
             is_frozen: status.freeze,
             omitted: status.omitted_revisions(),
             revisions: status.includes,
-            newest,
         }
-    }
-
-    /// Whether the user has to be asked if there are waiting changes.
-    pub fn may_ask(session: &Session, options: &DeployOptions) -> bool {
-        options.overrides_rollout() && options.include.is_none() && session.output.can_prompt()
-    }
-
-    pub fn need_consent(&self) -> bool {
-        self.newest.is_some() && !self.revisions.is_empty()
     }
 
     /// Lists the waiting changes, and records them in `result`.
@@ -236,7 +190,6 @@ impl WaitingChanges {
             return;
         }
         result.includes.clone_from(&self.revisions);
-        result.newest_waiting = Some(self.newest.clone());
         session.output.print("Earlier changes that would go out with this one:");
         for included in &self.revisions {
             session.output.print(format_args!("    {}", included_line(included, "")));
@@ -246,31 +199,8 @@ impl WaitingChanges {
                 .output
                 .print(format_args!("    and {}", counted(self.omitted, "earlier revision")));
         }
-        if let Some(id) = &self.newest
-            && options.overrides_rollout()
-            && options.include.is_none()
-        {
-            let text =
-                format!("the option `--include {id}` applies your rollout options to them too");
-            session.output.note(text);
-        }
-    }
-
-    /// Asks whether the rollout options cover these changes too, and returns the push option that says so.
-    ///
-    /// # Errors
-    /// If the user declines for `--now`, which cannot overtake them.
-    pub fn confirm(
-        &self,
-        session: &Session,
-        options: &DeployOptions,
-    ) -> Result<Option<String>, Error> {
         if options.now {
-            require_confirmation(session, false, "Deploy these changes to all nodes now, too?")?;
-        } else if session.output.confirm("Roll out these changes by your plan, too?") != Some(true)
-        {
-            return Ok(None);
+            session.output.note("--now does not hurry them, so this change may have to wait");
         }
-        Ok(self.newest.as_ref().map(|id| format!("{INCLUDE}={id}")))
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ecconfigd_base::message::Message;
 use ecconfigd_git::diff::{Audience, Diff, DiffBuilder};
-use ecconfigd_git::protocol::{BAKE, INCLUDE, NOW, RETRY, WAVES};
+use ecconfigd_git::protocol::{NOW, RETRY};
 use ecconfigd_policy::approval::ChangeProposal;
 use ecconfigd_policy::proposal::{ApprovalRecord, PatchDigest, PatchEntry, ProposalFacts};
 use ecconfigd_repository::browse::author_name;
@@ -222,19 +222,14 @@ fn approvals_of(record: &WaitingChange) -> Vec<ApprovalRecord> {
 
 /// A change's options as reviewers see them, sorted. All but `reverts` are in the form of `git push -o`.
 pub fn option_list(options: &ChangeOptions) -> Vec<String> {
-    let ChangeOptions { now, plan, includes, retries, reverts } = options;
+    let ChangeOptions { now, retry, reverts } = options;
     let mut list = Vec::new();
     if *now {
         list.push(NOW.to_owned());
     }
-    if let Some(plan) = plan {
-        list.extend(plan.bake.map(|seconds| format!("{BAKE}={seconds}")));
-        if !plan.waves.is_empty() {
-            list.push(format!("{WAVES}={}", plan.waves.join(",")));
-        }
+    if *retry {
+        list.push(RETRY.to_owned());
     }
-    list.extend(includes.map(|change| format!("{INCLUDE}={change}")));
-    list.extend(retries.as_ref().map(|stop| format!("{RETRY}={}", stop.change)));
     list.extend(reverts.iter().map(|change| format!("reverts={change}")));
     list.sort_unstable();
     list

@@ -19,6 +19,7 @@ use ecconfigd_repository::{Quarantine, Subcluster, browse};
 use sha2::{Digest, Sha256};
 
 use super::submit::warning_lines;
+use super::undo::record_undo;
 use super::{
     BootMove, ChangeOrigin, NewChange, PartUpdates, Push, PushOptions, RolloutNotice, select,
 };
@@ -215,8 +216,9 @@ impl Push<'_> {
             }
             DraftContent::Undo(selector) => {
                 let selection = select(app, caller, name, selector)?;
-                options.reverts = selection.ids;
-                Ok(self.prepare_undo(&selection.changes.parts, &message)?)
+                let halves = self.prepare_undo(&selection.changes.parts, &message)?;
+                record_undo(app, selector, selection, &mut options.recorded)?;
+                Ok(halves)
             }
         };
 

@@ -1,48 +1,30 @@
-//! Push options: `git push -o force-invalid=REASON`, `-o now`, `-o waves=…`, `-o bake=…`, `-o include=…`,
-//! `-o retry=…` and `-o at=…`.
+//! Push options: `git push -o force-invalid=REASON`, `-o now`, `-o retry` and `-o at=TIME`.
 
 use ecconfigd_api::ChangeSelector;
 use ecconfigd_base::message::Message;
-use ecconfigd_base::time::{parse_duration, parse_exact};
+use ecconfigd_base::time::parse_exact;
 use ecconfigd_changes::proposals::option_list;
-use ecconfigd_fleet::rollout::PlanRequest;
-use ecconfigd_git::protocol::{
-    AT, BAKE, FORCE_INVALID, INCLUDE, Id, NOW, RETRY, RefCommand, UNDO, WAVES,
-};
+use ecconfigd_git::protocol::{AT, FORCE_INVALID, NOW, RETRY, RefCommand, UNDO};
 use ecconfigd_policy::approval::PROPOSALS;
 use ecconfigd_repository::SubclusterName;
-use ecconfigd_settings::MAX_BAKE;
 use ecconfigd_state::ChangeOptions;
 
-use super::undo::{MIN_ID_LENGTH, UndoClaim};
+use super::undo::UndoClaim;
 
 /// How much of an unknown option is quoted in a message, in characters.
 const MAX_QUOTED: usize = 40;
 /// Maximum length of a reason, in characters. The reason is stored with the revision.
 const MAX_REASON: usize = 200;
-const MAX_WAVES: usize = 16;
 
 /// The options of a push.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PushOptions {
     /// The reason for committing an invalid configuration.
     pub(crate) force_invalid: Option<String>,
-    /// Whether to skip the waves and assign the revision to all nodes immediately.
-    pub(crate) now: bool,
-    /// A rollout plan that overrides the settings.
-    pub(crate) plan: Option<PlanRequest>,
-    /// The abbreviated ID of the newest waiting change that `now` and `plan` also cover.
-    pub(crate) include: Option<String>,
-    /// The abbreviated ID of the stopped change to retry.
-    pub(crate) retry: Option<String>,
-    /// From `retry=ID@TIME`: the time of the stop that the author has seen, in Unix seconds.
-    pub(crate) stop_time: Option<u64>,
+    /// What is recorded with the change. Only the server sets `reverts`, once it has verified or prepared the undo.
+    pub(crate) recorded: ChangeOptions,
     /// What the client says that the push undoes.
     pub(crate) undo: Option<UndoClaim>,
-    /// The changes that this one undoes, as the server has established. Clients cannot set it.
-    pub(crate) reverts: Vec<Id>,
-    /// If the change has waited: the options of its author, which these amend. Clients cannot set it.
-    pub(crate) inherited: ChangeOptions,
     /// The time for which the change is scheduled, in Unix seconds.
     pub(crate) at: Option<i64>,
     /// A warning line for each unknown option.
@@ -58,16 +40,12 @@ impl PushOptions {
         let mut read = Self::default();
         for option in options {
             match option.split_once('=').unwrap_or((option, "")) {
-                (NOW, "") => read.now = true,
-                (FORCE_INVALID, text) => read.force_invalid = Some(force_reason(text)?),
-                (WAVES, text) => read.plan.get_or_insert_default().waves = waves(text)?,
-                (BAKE, text) => read.plan.get_or_insert_default().bake = Some(bake(text)?),
-                (INCLUDE, text) => read.include = Some(change_id(INCLUDE, text)?),
-                (RETRY, text) => {
-                    let (id, stop_time) = split_stop_time(text);
-                    read.retry = Some(change_id(RETRY, id)?);
-                    read.stop_time = stop_time;
+                (NOW, "") => read.recorded.now = true,
+                (RETRY, "") => read.recorded.retry = true,
+                (NOW | RETRY, _) => {
+                    return Err(format!("the push options {NOW} and {RETRY} take no value").into());
                 }
+                (FORCE_INVALID, text) => read.force_invalid = Some(force_reason(text)?),
                 (UNDO, text) => read.undo = Some(undo_claim(text)?),
                 (AT, text) => read.at = Some(time(text)?),
                 (name, _) => read.unknown.push(unknown(name)),
@@ -79,20 +57,10 @@ impl PushOptions {
             return Err(format!("{AT} cannot be combined with {FORCE_INVALID}").into());
         }
         // Only a person who is there can end a stop.
-        if read.at.is_some() && read.retry.is_some() {
+        if read.at.is_some() && read.recorded.retry {
             return Err(format!("{AT} cannot be combined with {RETRY}").into());
         }
-        if read.now && read.retry.is_some() {
-            return Err(format!(
-                "{NOW} cannot be combined with {RETRY}, because a retry starts at the first wave"
-            )
-            .into());
-        }
-        if read.now && read.plan.is_some() {
-            Err(format!("{NOW} cannot be combined with {WAVES} or {BAKE}").into())
-        } else {
-            Ok(read)
-        }
+        Ok(read)
     }
 
     /// Parses the options of an API request, and rejects unknown ones. Unlike git, a program shows no warning, and
@@ -120,7 +88,7 @@ impl PushOptions {
             _ => {
                 let commit = commands.iter().map(|command| command.new).find(|new| !new.is_zero());
                 let hint = commit.map(|commit| {
-                    let options = option_list(&self.requested()).into_iter();
+                    let options = option_list(&self.recorded).into_iter();
                     let options: String = options.map(|option| format!(" -o {option}")).collect();
                     let at = ecconfigd_base::time::format_utc("%FT%TZ", at);
                     format!(
@@ -133,26 +101,6 @@ impl PushOptions {
             }
         }
     }
-
-    /// The options that need no check against the current rollouts.
-    pub(crate) fn requested(&self) -> ChangeOptions {
-        ChangeOptions {
-            now: self.now,
-            plan: self.plan.clone(),
-            reverts: self.reverts.clone(),
-            ..ChangeOptions::default()
-        }
-    }
-}
-
-/// Splits `ID@TIME`. Any other text is returned whole, as the ID.
-fn split_stop_time(text: &str) -> (&str, Option<u64>) {
-    if let Some((id, time)) = text.split_once('@')
-        && let Ok(time) = time.parse()
-    {
-        return (id, Some(time));
-    }
-    (text, None)
 }
 
 /// The server does not know the client's time zone, so the offset is required.
@@ -164,15 +112,6 @@ fn time(text: &str) -> Result<i64, Message> {
         ))
         .hint("to print one, run `date -Iseconds -d 'tomorrow 02:00'`")
     })
-}
-
-fn change_id(option: &str, text: &str) -> Result<String, Message> {
-    let is_hexadecimal = text.bytes().all(|byte| byte.is_ascii_hexdigit());
-    if is_hexadecimal && (MIN_ID_LENGTH..=40).contains(&text.len()) {
-        return Ok(text.to_ascii_lowercase());
-    }
-    Err(Message::new(format!("{option} requires the ID of a change, such as {option}=3f2a91c"))
-        .hint("to see the IDs, run `eccfg rollout`"))
 }
 
 fn undo_claim(text: &str) -> Result<UndoClaim, Message> {
@@ -200,30 +139,11 @@ pub(crate) fn checked_reason(text: &str) -> Result<Option<String>, Message> {
     }
 }
 
-fn waves(text: &str) -> Result<Vec<String>, Message> {
-    // Errors quote these names, so they must not contain line breaks.
-    let words = text.split([',', ' ', '\n']).filter(|word| !word.is_empty());
-    let waves: Vec<String> = words.map(str::to_owned).collect();
-    match waves.len() {
-        1..=MAX_WAVES => Ok(waves),
-        _ => {
-            Err(format!("{WAVES} must list 1 to {MAX_WAVES} waves, such as {WAVES}=canary,10%,50%")
-                .into())
-        }
-    }
-}
-
-fn bake(text: &str) -> Result<u32, Message> {
-    let seconds = parse_duration(text, 0..=MAX_BAKE.into());
-    let seconds = seconds.map_err(|problem| format!("invalid value for {BAKE}: {problem}"))?;
-    Ok(u32::try_from(seconds).unwrap_or(MAX_BAKE))
-}
-
 fn unknown(name: &str) -> String {
     let name: String = name.chars().take(MAX_QUOTED).collect();
     format!(
         "warning: ignoring unknown push option {name:?} (supported: {FORCE_INVALID}=REASON, {NOW}, \
-         {WAVES}=LIST, {BAKE}=DURATION, {INCLUDE}=ID, {RETRY}=ID, {AT}=TIME)\n\
+         {RETRY}, {AT}=TIME)\n\
          "
     )
 }

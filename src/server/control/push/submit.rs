@@ -285,16 +285,11 @@ impl<'a> NewChange<'a> {
     fn add_options(&self, submission: &mut Submission) -> Result<(), Error> {
         let deployed = self.parts.iter().filter(|part| part.boot().is_some());
         let subclusters: Vec<&str> = deployed.map(PartUpdates::name).collect();
-        let Some(first) = subclusters.first() else { return Ok(()) };
-        // Nobody can be asked when a scheduled change is due. The planner then keeps the waves of the other changes.
-        let is_unattended = match self.origin {
-            ChangeOrigin::Waiting { record, .. } => record.conditions.at.is_some(),
-            ChangeOrigin::Push | ChangeOrigin::Server => false,
-        };
-        let options = rollouts::change_options(self.app, self.caller, &subclusters, self.options)?;
-        if options.now && !is_unattended {
-            rollouts::check_now(self.app, first, &options)?;
+        if subclusters.is_empty() {
+            return Ok(());
         }
+        let options = self.options.recorded.clone();
+        rollouts::prepare_for_change(self.app, self.caller, &subclusters, &options)?;
 
         for subcluster in subclusters {
             submission.intent.extend(describe_options(&options, subcluster));
@@ -400,10 +395,8 @@ pub(crate) fn submit_step(
 /// The audit events for any override of the rollout settings.
 fn describe_options(options: &ChangeOptions, subcluster: &str) -> Vec<AuditEvent> {
     let actions = [
-        options.plan.as_ref().map(|_| "set custom waves".to_owned()),
-        options.now.then(|| "skipped the waves".to_owned()),
-        options.includes.map(|id| format!("included the waiting changes up to {id:.7}")),
-        options.retries.as_ref().map(|stop| format!("retried stopped change {:.7}", stop.change)),
+        options.now.then_some("skipped the waves"),
+        options.retry.then_some("retried the rollout"),
     ];
     let event = |action| {
         let what = format!("{action} for a revision of {subcluster}");

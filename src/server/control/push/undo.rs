@@ -1,26 +1,28 @@
-//! Selects whole changes, and establishes which of them a push undoes.
+//! Selects whole changes, and establishes which of them a push undoes and whether that is urgent.
 
 use std::collections::BTreeSet;
 
 use ecconfigd_api::{ChangeSelector, ErrorCode, Problem, RolloutStop, SelectedPart};
 use ecconfigd_base::message::Message;
 use ecconfigd_base::secret_path;
-use ecconfigd_changes::PushValidation;
 use ecconfigd_changes::prepare::{ChangeHistory, ChangeSelection, is_exact_undo, is_undone};
 use ecconfigd_changes::secrets::changed_plaintexts;
-use ecconfigd_fleet::rollout::reverted;
+use ecconfigd_changes::{PushValidation, is_settings_only};
+use ecconfigd_fleet::rollout::{ChangeOptions, CommittedChange, reverted};
 use ecconfigd_git::protocol::Id;
+use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::Action;
 use ecconfigd_policy::approval::PROPOSALS;
 use ecconfigd_replication::Keyring;
-use ecconfigd_repository::{BOOT, Quarantine, SubclusterName, browse};
+use ecconfigd_repository::{BOOT, Quarantine, Subcluster, SubclusterName, browse};
+use ecconfigd_state::Changes;
 
 use super::{NewChange, PushOptions};
 use crate::rollouts::local_status;
 use crate::{App, Caller, Error};
 
 /// The fewest digits that name a change: as many as messages print.
-pub(super) const MIN_ID_LENGTH: usize = 7;
+const MIN_ID_LENGTH: usize = 7;
 
 /// What a client says that its push undoes: the push option `undo=SUBCLUSTER:SELECTOR`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -126,7 +128,96 @@ pub(super) fn verify_undo(
             return Err(false_claim(&part.subcluster));
         }
     }
-    Ok(PushOptions { reverts: selection.ids, ..options.clone() })
+    let mut options = options.clone();
+    record_undo(app, &claim.selector, selection, &mut options.recorded)?;
+    Ok(options)
+}
+
+/// Records that a change undoes `selection`, and makes it urgent if that is the default. Blocks.
+pub(super) fn record_undo(
+    app: &App,
+    selector: &ChangeSelector,
+    selection: ChangeSelection,
+    options: &mut ChangeOptions,
+) -> Result<(), Error> {
+    options.now |= is_urgent_by_default(app, selector, &selection)?;
+    options.reverts = selection.ids;
+    Ok(())
+}
+
+/// An undo skips the waves if it stops a change from spreading, or returns to files that the nodes have run. Any other
+/// undo produces untested files, and the undo of an undo brings back files that somebody has found wrong.
+fn is_urgent_by_default(
+    app: &App,
+    selector: &ChangeSelector,
+    selection: &ChangeSelection,
+) -> Result<bool, Error> {
+    if selection.changes.is_settings_only {
+        return Ok(false);
+    }
+    if matches!(selector, ChangeSelector::After(_)) {
+        return Ok(true);
+    }
+
+    let state = app.log.state();
+    let parts = &selection.changes.parts;
+    let record =
+        |id: &Id| parts.iter().find_map(|part| state.changes.committed_at(&part.subcluster, *id));
+    let undone: Vec<CommittedChange> = selection.ids.iter().filter_map(record).collect();
+    if undone.iter().any(|change| !change.options.reverts.is_empty()) {
+        return Ok(false);
+    }
+    if !parts.iter().all(|part| is_stable_everywhere(app, part)) {
+        return Ok(true);
+    }
+
+    // A change without a record has no number, so only its own repository shows whether it is the newest.
+    let Some(number) = undone.iter().map(|change| change.number).max() else {
+        return Ok(parts.iter().all(|part| part.contains(part.newest.revision)));
+    };
+    let mut repositories = BTreeSet::from([GLOBAL.to_owned()]);
+    repositories.extend(parts.iter().flat_map(|part| reached_by(app, &part.subcluster)));
+    for name in repositories {
+        if has_change_after(&state.changes, &*app.store.get(&name)?, number)? {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// The subclusters whose nodes get the commits to the repository `name`.
+fn reached_by(app: &App, name: &str) -> Vec<String> {
+    let names = app.store.names().into_iter().map(|other| other.to_string());
+    names.filter(|other| other != GLOBAL && (name == GLOBAL || other == name)).collect()
+}
+
+fn is_stable_everywhere(app: &App, part: &SelectedPart) -> bool {
+    let newest = part.revisions().next().unwrap_or_default();
+    reached_by(app, &part.subcluster).iter().all(|name| {
+        let stable = local_status(app, name).stable;
+        stable.is_none_or(|stable| stable.half(&part.subcluster).revision >= newest)
+    })
+}
+
+/// Whether a repository has a change with a higher number. Changes to the settings alone reach no mail server.
+fn has_change_after(
+    changes: &Changes,
+    subcluster: &Subcluster,
+    number: u64,
+) -> Result<bool, Error> {
+    let name = subcluster.name().as_str();
+    let mut last = subcluster.snapshot().head.map_or(0, |head| head.revision);
+    while last > 0 {
+        let change = changes.committed_at(name, browse::commit_of(subcluster, last)?.into());
+        let Some(change) = change.filter(|change| change.number > number) else { break };
+        let part = change.parts.iter().find(|part| part.subcluster == name);
+        let base = part.and_then(|part| subcluster.revision_of(part.parent));
+        match base.filter(|base| *base < last) {
+            Some(base) if is_settings_only(subcluster, base, last)? => last = base,
+            _ => return Ok(true),
+        }
+    }
+    Ok(false)
 }
 
 /// The commit that the change has for the repository of `part`, if any.

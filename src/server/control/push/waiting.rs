@@ -83,9 +83,10 @@ fn describe_push(
 ) -> Result<ProposalPush, Error> {
     let NewChange { app, caller, options, .. } = *change;
     let subclusters: Vec<&str> = change.parts.iter().map(PartUpdates::name).collect();
+    rollouts::prepare_for_change(app, caller, &subclusters, &options.recorded)?;
     let mut push = ProposalPush {
         name: name.to_owned(),
-        options: rollouts::change_options(app, caller, &subclusters, options)?,
+        options: options.recorded.clone(),
         at: options.at,
         ..ProposalPush::default()
     };

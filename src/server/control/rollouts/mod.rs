@@ -3,7 +3,7 @@
 //! | file | contents |
 //! |---|---|
 //! | `view` | assignments and status from this member's copy of the state |
-//! | `consent` | checks what the author of a commit asks of its rollout |
+//! | `submission` | what a new change needs before it is committed |
 //! | `change_log` | the recorded changes, as the planner reads them |
 //! | `requests` | the requests to the leader |
 //! | `reports` | how changed node reports get into the leader's table |
@@ -12,12 +12,12 @@
 //! | `series` | storing and reading the time series of rollouts with gates |
 
 mod change_log;
-mod consent;
 mod driver;
 mod reports;
 mod requests;
 mod series;
 mod step;
+mod submission;
 mod view;
 
 use std::time::Duration;
@@ -42,12 +42,12 @@ use crate::app::App;
 use crate::push::checked_reason;
 use crate::{Caller, Error};
 
-pub(crate) use self::consent::{change_options, check_now, stopped_among, waiting};
 pub(crate) use self::driver::drive;
 pub(crate) use self::reports::send_reports;
 pub(crate) use self::requests::PlannerLink;
 pub(crate) use self::series::store_series;
 pub use self::series::traffic;
+pub(crate) use self::submission::{is_anything_ahead, prepare_for_change};
 pub(crate) use self::view::time_zones;
 pub use self::view::{
     SubclusterRollout, assignment, history, local_status, local_statuses, planned, state_of,

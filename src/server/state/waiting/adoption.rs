@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 
-use ecconfigd_git::protocol::Id;
 use ecconfigd_git::refs::BOOT;
 
 use super::{CANCELLED, Conditions, PROPOSALS, WaitingChange, matches_branches, name_of_branch};
@@ -92,7 +91,6 @@ fn store_orphan(
         },
         account: None,
         conditions: Conditions { at, ..Conditions::default() },
-        settings: Id::ZERO,
         pushes: earlier.map(|earlier| earlier.pushes.clone()).unwrap_or_default(),
         contributions: earlier.map(|earlier| earlier.contributions.clone()).unwrap_or_default(),
     };

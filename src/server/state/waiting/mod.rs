@@ -42,8 +42,6 @@ pub struct WaitingChange {
     pub account: Option<String>,
     /// What it waits for.
     pub conditions: Conditions,
-    /// The newest revision of `global`, and thus the settings, when it was pushed last.
-    pub settings: Id,
     /// The last push of each account.
     pub pushes: BTreeSet<Contribution>,
     /// Commits that this change shares with earlier pushes, and who pushed them.

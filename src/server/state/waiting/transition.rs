@@ -135,7 +135,6 @@ fn apply_push(
             builds_on: push.builds_on.clone(),
             ..Conditions::default()
         },
-        settings: state.value_of(GLOBAL, BOOT),
         pushes: BTreeSet::new(),
         contributions: push.contributions.clone(),
     };

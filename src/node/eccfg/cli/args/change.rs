@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
-use ecconfigd_git::protocol::{BAKE, FORCE_INVALID, INCLUDE, NOW, RETRY, WAVES};
+use ecconfigd_git::protocol::{FORCE_INVALID, NOW, RETRY};
 
-use crate::cli::time::{parse_bake, parse_timeout};
+use crate::cli::time::parse_timeout;
 
 #[derive(Debug, Args)]
 pub struct CommitOptions {
@@ -35,7 +35,7 @@ pub struct SubmitOptions {
     /// Commit message [default: a summary of the change].
     #[arg(short, long, value_name = "TEXT", allow_hyphen_values = true)]
     pub message: Option<String>,
-    /// Do not prompt for confirmation. This never includes waiting changes or retries a stop.
+    /// Do not prompt for confirmation. This never retries a stop.
     #[arg(short, long)]
     pub yes: bool,
     /// Show what would change and what else would go out, without changing anything.
@@ -56,21 +56,13 @@ pub struct DeployOptions {
     /// Accept the change even if it fails validation. The reason is recorded.
     #[arg(long, value_name = "REASON", value_parser = reason)]
     pub force_invalid: Option<String>,
-    /// Deploy to all nodes immediately, overriding any waves, freeze or maintenance window. The override is recorded.
-    #[arg(long, conflicts_with_all = ["waves", "bake", "retry"])]
+    /// Mark the change as urgent: skip the waves, a freeze and the maintenance windows. It still waits for earlier
+    /// changes. The override is recorded.
+    #[arg(long)]
     pub now: bool,
-    /// Roll out in these waves: groups or percentages of nodes, such as canary,10%,50%. The override is recorded.
-    #[arg(long, value_name = "LIST")]
-    pub waves: Option<String>,
-    /// Monitor each wave for this long, such as 10m, before starting the next. The override is recorded.
-    #[arg(long, value_name = "DURATION", value_parser = parse_bake)]
-    pub bake: Option<u64>,
-    /// Let --now, --waves and --bake also cover the waiting changes up to this one, which --dry-run shows.
-    #[arg(long, value_name = "ID")]
-    pub include: Option<String>,
-    /// End this stop, and roll out the stopped changes together with this one. `eccfg rollout` shows the ID.
-    #[arg(long, value_name = "ID")]
-    pub retry: Option<String>,
+    /// End the stop, and roll out the stopped changes together with this one.
+    #[arg(long)]
+    pub retry: bool,
 }
 
 #[derive(Debug, Args)]
@@ -94,11 +86,6 @@ impl SubmitOptions {
 }
 
 impl DeployOptions {
-    /// Whether these options replace the rollout settings.
-    pub fn overrides_rollout(&self) -> bool {
-        self.now || self.waves.is_some() || self.bake.is_some()
-    }
-
     /// Formats these options for a suggested command, each preceded by a space.
     pub fn to_arguments(&self) -> String {
         let to_argument = |option: String| match option.split_once('=') {
@@ -115,10 +102,7 @@ impl DeployOptions {
         let options = [
             self.force_invalid.as_ref().map(|reason| format!("{FORCE_INVALID}={reason}")),
             self.now.then(|| NOW.to_owned()),
-            self.waves.as_ref().map(|waves| format!("{WAVES}={waves}")),
-            self.bake.map(|seconds| format!("{BAKE}={seconds}")),
-            self.include.as_ref().map(|id| format!("{INCLUDE}={id}")),
-            self.retry.as_ref().map(|id| format!("{RETRY}={id}")),
+            self.retry.then(|| RETRY.to_owned()),
         ];
         options.into_iter().flatten().collect()
     }

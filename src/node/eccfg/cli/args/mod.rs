@@ -243,7 +243,7 @@ pub enum EccfgCommand {
         "eccfg commit --add-all -m 'Add a relay' default",
         "eccfg commit --wait -m 'Raise the queue limit'",
         "eccfg commit --at 02:00 -m 'Switch to the new relay'",
-        "eccfg commit --waves 10%,50% --bake 10m -m 'Tighten TLS settings'",
+        "eccfg commit --now -m 'Close the open relay'",
     ]))]
     Commit(CommitOptions),
     /// List the changes that are waiting, or show one.

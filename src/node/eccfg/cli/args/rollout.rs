@@ -47,8 +47,6 @@ pub enum RolloutCommand {
     #[command(after_help = examples(&["eccfg rollout resume"]))]
     Resume(RolloutTarget),
     /// Stop the rollout and revert the updated nodes.
-    ///
-    /// With `on_failure = stop` in the settings, updated nodes keep the release.
     #[command(after_help = examples(&["eccfg rollout abort", "eccfg rollout abort 47"]))]
     Abort(RolloutTarget),
     /// Skip the remaining waves and update all nodes.

@@ -18,9 +18,9 @@ const QUESTION: &str = "Revert the stopped changes, and commit your edits in the
 /// The undo of the stopped changes, if the working copy has none of them and a person is there to decide.
 pub fn find<'a>(submitter: &mut Submitter<'_>, working_copy: &'a WorkingCopy) -> Option<Undo<'a>> {
     let options = submitter.options;
-    let is_decided = options.dry_run || submitter.must_propose() || options.deploy.retry.is_some();
-    // The edits may repeat the stopped change, so like a retry they follow the configured plan.
-    if is_decided || options.deploy.overrides_rollout() || !submitter.session.output.can_prompt() {
+    let is_decided = options.dry_run || submitter.must_propose() || options.deploy.retry;
+    // The edits may repeat the stopped change, so they have to follow the configured plan.
+    if is_decided || options.deploy.now || !submitter.session.output.can_prompt() {
         return None;
     }
     // Without the offer, the commit waits behind the stop, with a warning.

@@ -258,11 +258,9 @@ fn report_conflicts(session: &Session, undo: &Undo<'_>, is_global: bool) -> Erro
         ChangeSelector::After(_) => {
             vec!["revert those revisions first; to find them, run `eccfg log FILE`".to_owned()]
         }
-        ChangeSelector::Stop(id) => {
-            let retry = format!(
-                "to revert only the cause and roll out the rest, run `eccfg revert-revision --retry {id} REVISION`"
-            );
-            rollback_hint(session, undo).into_iter().chain([retry]).collect()
+        ChangeSelector::Stop(_) => {
+            let retry = "to revert only the cause and roll out the rest, run `eccfg revert-revision --retry REVISION`";
+            rollback_hint(session, undo).into_iter().chain([retry.to_owned()]).collect()
         }
     };
     let message = Message::new("cannot undo: later revisions changed the same lines")

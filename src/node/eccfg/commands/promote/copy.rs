@@ -116,13 +116,8 @@ impl SubclusterCopy<'_> {
     ) -> Result<Completion, Error> {
         let Self { session, submit, source, destination } = *self;
         remote.push_options = submit.deploy.push_options();
-        let may_ask_about_waiting =
-            WaitingChanges::may_ask(session, &submit.deploy) && submit.at.is_none();
-        let is_reviewed =
-            submit.dry_run || may_ask_about_waiting || (!submit.yes && session.output.can_prompt());
-        if is_reviewed
-            && !self.review(remote, &heads, may_ask_about_waiting, &mut submission.result)?
-        {
+        let is_reviewed = submit.dry_run || (!submit.yes && session.output.can_prompt());
+        if is_reviewed && !self.review(remote, &heads, &mut submission.result)? {
             return Ok(Completion::Done);
         }
 
@@ -149,7 +144,6 @@ impl SubclusterCopy<'_> {
         &self,
         remote: &mut Remote,
         heads: &[SubclusterHead],
-        may_ask_about_waiting: bool,
         result: &mut CommitResult,
     ) -> Result<bool, Error> {
         let Self { session, submit, source, destination } = *self;
@@ -162,9 +156,6 @@ impl SubclusterCopy<'_> {
         if submit.dry_run {
             session.output.info("Dry run: nothing was copied.");
             return Ok(false);
-        }
-        if may_ask_about_waiting && waiting.need_consent() {
-            remote.push_options.extend(waiting.confirm(session, &submit.deploy)?);
         }
         let question = format_args!(
             "Subcluster {destination} already exists, at revision {}. Copy the files of {source} over it?",

@@ -93,9 +93,8 @@ pub fn offer_retry(session: &Session, subcluster: &str) -> Result<bool, Error> {
 
 /// How to commit a fix, starting with "run".
 pub fn fix_commands(status: &RolloutStatus) -> String {
-    let id = status.stop.as_ref().map(|stop| format!("{:.7}", stop.change)).unwrap_or_default();
     let name = clean(status.stop.as_ref().map_or(&status.subcluster, |stop| &stop.subcluster));
-    format!("run `eccfg checkout {name}`, edit there, and run `eccfg commit --retry {id}`")
+    format!("run `eccfg checkout {name}`, edit there, and run `eccfg commit --retry`")
 }
 
 /// How to start the newest release from the first wave, starting with "run".

@@ -351,7 +351,6 @@ impl TestSite {
             },
             account: Some(account.into()),
             conditions: Default::default(),
-            settings: Id::ZERO,
             pushes: [push].into(),
             contributions: BTreeSet::new(),
         };

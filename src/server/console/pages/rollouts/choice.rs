@@ -1,10 +1,9 @@
-//! The part of a commit form that decides what else goes out: it can retry a stop, or skip the waves together with the
-//! waiting changes. The choice names what was listed, so the server rejects it if that has changed.
+//! The part of a commit form that lists what else goes out, and can retry a stop or mark the change as urgent.
 
 use ecconfigd_api::{IncludedRevision, RolloutStatus, SelectedChanges};
 use ecconfigd_control::included;
 use ecconfigd_control::rollouts::local_status;
-use ecconfigd_git::protocol::{INCLUDE, NOW, RETRY};
+use ecconfigd_git::protocol::{NOW, RETRY};
 use ecconfigd_validation::counted;
 
 use crate::html::{HtmlForm, Paragraph, Phrase};
@@ -22,29 +21,24 @@ pub(in crate::pages) fn add(
 ) -> HtmlForm {
     let status = local_status(&visit.app, subcluster);
     let mut waiting = included::revisions(&visit.app, &status);
-    let newest_waiting = included::newest_waiting(&visit.app, subcluster, &waiting);
     waiting.retain(|included| !undone.contains(&included.subcluster, included.revision));
     let rules = visit.app.settings().settings.rollout.of(subcluster).clone();
     let is_delayed = !rules.waves.is_empty() || rules.is_frozen || status.window.is_some();
-    let (default, other, label) = match (&status.stop, newest_waiting) {
-        (Some(_), _) if waiting.is_empty() => return form,
-        (Some(stop), _) => (
-            "Do not retry the stop",
-            format!("{RETRY}={}@{}", stop.change, stop.time),
-            "Retry the stop, and roll out these changes too",
-        ),
-        (None, Some(id)) if !waiting.is_empty() => (
-            "Follow the rollout plan",
-            format!("{NOW} {INCLUDE}={id}"),
-            "Deploy to all nodes now, with these changes",
-        ),
-        (None, _) if !is_delayed => return form,
-        (None, _) => ("Follow the rollout plan", NOW.to_owned(), "Deploy to all nodes now"),
+    let (default, other, label) = match &status.stop {
+        Some(_) if waiting.is_empty() => return form,
+        Some(_) => {
+            ("Do not retry the stop", RETRY, "Retry the stop, and roll out these changes too")
+        }
+        None if !waiting.is_empty() => {
+            ("Follow the rollout plan", NOW, "Deploy to all nodes after these changes")
+        }
+        None if is_delayed => ("Follow the rollout plan", NOW, "Deploy to all nodes now"),
+        None => return form,
     };
     for line in describe(&status, waiting) {
         form = form.block(line);
     }
-    form.select(FIELD, "Rollout", "", [("", default), (&other, label)])
+    form.select(FIELD, "Rollout", "", [("", default), (other, label)])
 }
 
 fn describe(status: &RolloutStatus, waiting: Vec<IncludedRevision>) -> Vec<Paragraph> {
@@ -65,9 +59,6 @@ fn describe(status: &RolloutStatus, waiting: Vec<IncludedRevision>) -> Vec<Parag
 /// The push options of the submitted choice.
 pub(in crate::pages) fn push_options(visit: &Visit) -> Vec<String> {
     // The field comes from the browser, and could otherwise carry any push option.
-    let is_offered = |option: &&str| {
-        let name = option.split_once('=').map_or(*option, |(name, _)| name);
-        [NOW, INCLUDE, RETRY].contains(&name)
-    };
-    visit.parameters.get(FIELD).split(' ').filter(is_offered).map(str::to_owned).collect()
+    let offered = [NOW, RETRY].into_iter();
+    offered.filter(|option| *option == visit.parameters.get(FIELD)).map(str::to_owned).collect()
 }

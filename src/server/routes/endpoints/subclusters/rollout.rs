@@ -30,14 +30,9 @@ async fn status_for(app: &Arc<App>, caller: &Caller, name: &str) -> RolloutStatu
     if status.state != RolloutPhase::None && status.queued.or(status.release) != status.stable {
         let worker = app.clone();
         let range = status.clone();
-        let read = move || {
-            let includes = included::revisions(&worker, &range);
-            let newest_waiting = included::newest_waiting(&worker, &range.subcluster, &includes);
-            (includes, newest_waiting)
-        };
+        let read = move || included::revisions(&worker, &range);
         // A command has already been executed, so a busy server must not fail the request.
-        (status.includes, status.newest_waiting) =
-            app.pools.reads.run_for(caller, read).await.unwrap_or_default();
+        status.includes = app.pools.reads.run_for(caller, read).await.unwrap_or_default();
     }
     restrict(&mut status, &|name| caller.may(app, Action::ReadFiles(name)));
     status
