@@ -12,7 +12,7 @@
 //! | `secrets` | keeps the plaintexts of secrets next to their `.age` files, and private keys private |
 //! | `snapshots` | keeps complete copies of trees, and swaps one in without needing disk space |
 //! | `edit_snapshot` | records the local edits that worked, and sets newer ones aside in a revert |
-//! | `reserved_file`, `disk_space` | keep the space that a revert needs on a full disk |
+//! | `reserved_file` | replaces a small file on a full disk |
 //! | `proposed` | saves proposed changes outside the tree, resets them, and restores them |
 //! | `takeover` | converts a Subversion working copy |
 //!
@@ -23,7 +23,6 @@
 
 mod checkout;
 mod disk;
-mod disk_space;
 mod edit;
 mod edit_snapshot;
 mod error;
@@ -61,7 +60,6 @@ pub use self::secrets::{LocalSecret, PlaintextState, TreeSecrets, UncachedSecret
 pub use self::snapshots::{RestoreOutcome, Snapshots, TreeId};
 pub use self::swap::exchange::{ExchangeSupport, test_exchange};
 pub use self::swap::plan::UpdatePlan;
-pub use self::swap::standby::Standby;
 pub use self::swap::{
     RejectedBy, TreeRejection, TreeValidator, UpdateOutcome, UpdatedFiles, Updater, Validators,
 };

@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 use std::fs::{self, File};
-use std::io::{self, Read};
+use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
@@ -19,6 +19,8 @@ use crate::snapshots::interrupted_restore;
 pub(crate) const ROOT_REPOSITORY: &str = "subcluster.git";
 /// Maximum number of bytes that are read from a `.git` file.
 const MAX_GIT_FILE: u64 = 8192;
+/// A disk counts as full if a file of this size does not fit.
+const SPACE_TEST_BYTES: usize = 16 << 10;
 
 /// The paths of one working copy. They share a parent directory, so that files and trees can be swapped.
 #[derive(Clone, Debug)]
@@ -137,6 +139,18 @@ impl WorkingCopyPaths {
         self.intent().exists() || interrupted_restore(self).is_some()
     }
 
+    /// Whether a small file no longer fits on the disk. Only a write takes quotas and root's reserve into account.
+    pub fn is_disk_full(&self) -> bool {
+        let path = self.state.join("space-test");
+        let file = File::options().create(true).append(true).custom_flags(O_NOFOLLOW).open(&path);
+        let written = file.and_then(|mut file| file.write_all(&[0; SPACE_TEST_BYTES]));
+        // A file that stays is deleted the next time.
+        let _ = fs::remove_file(&path);
+        written.is_err_and(|error| {
+            matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
+        })
+    }
+
     /// The directory that holds the `.svn` directories until a takeover is finished.
     pub fn subversion(&self) -> PathBuf {
         self.state.join("subversion")
@@ -155,11 +169,6 @@ impl WorkingCopyPaths {
     /// Copies of the tree from before it switched to an older or unrelated revision.
     pub(crate) fn replaced(&self) -> PathBuf {
         self.state.join("replaced")
-    }
-
-    /// The directory that holds a revert that has been built ahead of time.
-    pub fn standby(&self) -> PathBuf {
-        self.state.join("standby")
     }
 
     /// The private directory that holds the snapshots.

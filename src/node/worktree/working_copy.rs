@@ -146,6 +146,11 @@ impl WorkingCopy {
             .ok_or_else(|| Error::InvalidOrigin(url.clone()))
     }
 
+    /// The generation that the next swap gives the tree.
+    pub(crate) fn next_generation(&self) -> Generation {
+        self.generation.map_or(Generation::A, Generation::other)
+    }
+
     /// The checked-out commit of one checkout.
     ///
     /// # Errors

@@ -353,22 +353,6 @@ fn stable_release_is_undone_while_it_keeps_filling_the_disk() {
 }
 
 #[test]
-fn undo_that_fails_for_lack_of_space_is_retried_with_the_rest_of_the_reserve() {
-    let site = Site::new("");
-    site.deploy("a2");
-    site.node.ok("rollout wait");
-    site.clone.push_file("a.txt", "a1\n");
-    let script = r#"
-        cat /dev/zero >opt/flood
-        (export ECCFG_CHECK="cat /dev/zero >>$PWD/opt/flood"; pull)
-        pull
-    "#;
-    let Some(printed) = site.on_small_disk(script) else { return };
-    assert!(printed.contains("check failed, and the disk of"), "{printed}");
-    assert_eq!(site.loaded(), "a1 b1", "{printed}");
-}
-
-#[test]
 fn check_that_fails_with_space_left_still_fails_the_release() {
     let site = Site::new("");
     site.deploy("a2");

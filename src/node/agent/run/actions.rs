@@ -238,7 +238,7 @@ impl Execution<'_> {
         &mut self,
         release: ReleaseId,
         options: TrialOptions,
-        is_revert: bool,
+        _is_revert: bool,
         before: &AgentMemory,
     ) -> Result<UpdateOutcome, Error> {
         // This empties `events.change`, where an earlier change in this run would be overwritten below.
@@ -252,11 +252,7 @@ impl Execution<'_> {
         // The check comes first, so that the mail server never loads files that fail it.
         let live: Vec<&dyn TreeValidator> = checks.live.into_iter().chain(trial).collect();
         let validators = Validators { staged: checks.staged, live: &live };
-        let outcome = match self.check_out(release, validators) {
-            // The disk may be full, and the prepared revert needs no space.
-            Err(error) if is_revert => recovery::apply_standby(self, release).ok_or(error),
-            outcome => outcome,
-        };
+        let outcome = self.check_out(release, validators);
 
         // Unless the trial has restarted the mail server, the new files may have options that still need a restart.
         let has_restarted = trial::finish(self, prepared, TrialEnd::of(&outcome));

@@ -18,7 +18,6 @@ use crate::{AgentEvent, Error};
 impl Execution<'_> {
     /// Ends a run that has no action left: runs the hook, stores the result, and cleans up.
     pub(super) fn conclude(&mut self, outcome: AgentOutcome) -> Result<RunEnd, Error> {
-        recovery::prepare_standby(self);
         recovery::record_working_edits(self);
         recovery::update_health_monitoring(self);
         let context = self.update.context;

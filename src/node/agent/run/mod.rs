@@ -551,9 +551,7 @@ fn needs_lock(run: &Execution<'_>, action: AgentAction) -> bool {
     match action {
         AgentAction::CheckHealth => false,
         // Without the lock, two processes could run the hook for the same paths.
-        AgentAction::Done(_) => {
-            !run.state.hook_paths.is_empty() || recovery::has_obsolete_standby(run)
-        }
+        AgentAction::Done(_) => !run.state.hook_paths.is_empty(),
         _ => true,
     }
 }

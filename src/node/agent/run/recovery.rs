@@ -6,9 +6,7 @@
 use ecconfigd_api::{NodeHealth, ReleaseId};
 use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_fleet::agent::{ActionResult, AgentMemory, NodeFiles};
-use ecconfigd_worktree::{
-    EditSnapshot, NewEdit, Standby, TreeRejection, UpdateOutcome, Validators,
-};
+use ecconfigd_worktree::{EditSnapshot, NewEdit, TreeRejection, UpdateOutcome, Validators};
 
 use super::{Checks, Execution, reserve};
 use crate::assignment::{CheckedOutFiles, commits_of};
@@ -54,7 +52,7 @@ pub(super) fn force(run: &mut Execution<'_>, release: ReleaseId) -> Result<Actio
     }
 
     // The disk may be full, and the prepared revert needs no space.
-    let updated = match outcome.or_else(|error| apply_standby(run, release).ok_or(error))? {
+    let updated = match outcome? {
         UpdateOutcome::Updated(updated) => updated,
         UpdateOutcome::Rejected { cause, .. } => return Ok(run.note_rejection(release, &cause)),
         UpdateOutcome::Conflicted(_) => return Ok(ActionResult::Blocked),
@@ -201,46 +199,6 @@ pub(super) fn update_health_monitoring(run: &mut Execution<'_>) {
     // Only a server extends the time. Otherwise a node that is cut off would treat the release as unproven forever.
     if run.remote.is_some() || !is_watched {
         run.state.watched_until = is_watched.then(|| Moment::in_seconds(assignment.bake));
-    }
-}
-
-/// Builds the revert to the last stable release while there is disk space for it, or deletes one that is of no use.
-pub(super) fn prepare_standby(run: &mut Execution<'_>) {
-    let Some(lock) = run.lock.as_ref() else { return };
-    let way_back = run.state.memory.last_stable.filter(|stable| *stable != run.current);
-    let has_mail_server = run.is_node && run.commands.mail_server.is_some();
-    let commits = match way_back {
-        Some(release) if has_mail_server => Some(commits_of(run.working_copy, release)),
-        _ => None,
-    };
-    let mut standby = Standby::of(run.working_copy, lock);
-    let prepared = match commits {
-        Some(commits) => standby.prepare(&commits),
-        None => standby.discard(),
-    };
-    if let Err(error) = prepared {
-        tracing::debug!("cannot prepare a revert: {error}");
-    }
-}
-
-/// Whether there is a standby that cannot serve a revert to the last stable release.
-pub(super) fn has_obsolete_standby(run: &Execution<'_>) -> bool {
-    let is_prepared = |release| {
-        run.working_copy.has_standby(&commits_of(run.working_copy, release)).unwrap_or(false)
-    };
-    run.working_copy.paths.standby().exists()
-        && !run.state.memory.last_stable.is_some_and(is_prepared)
-}
-
-/// Reverts without writing any file. `None` if that has not been prepared, or fails too.
-pub(super) fn apply_standby(run: &mut Execution<'_>, release: ReleaseId) -> Option<UpdateOutcome> {
-    let commits = commits_of(run.working_copy, release);
-    match Standby::of(run.working_copy, run.lock.as_ref()?).apply(&commits) {
-        Ok(updated) => updated.map(UpdateOutcome::Updated),
-        Err(error) => {
-            tracing::debug!("cannot apply the prepared revert: {error}");
-            None
-        }
     }
 }
 

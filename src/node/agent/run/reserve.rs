@@ -2,11 +2,9 @@
 //!
 //! The bad release may still be filling the disk. So a part is freed just before each step that writes.
 
-use std::path::Path;
-
 use ecconfigd_api::ReleaseId;
 use ecconfigd_fleet::agent::AgentAction;
-use ecconfigd_worktree::{TreeRejection, TreeValidator, Validators, WorkingCopyPaths};
+use ecconfigd_worktree::Validators;
 
 use super::Execution;
 use crate::assignment::CheckedOutFiles;
@@ -25,12 +23,7 @@ pub(super) fn before_action(run: &mut Execution<'_>, action: AgentAction) {
         return;
     }
     let is_going_back = run.state.memory.is_recovering || run.state.memory.is_undoing;
-    run.events.uses_reserve = is_going_back && (paths.is_space_short() || paths.is_disk_full());
-    if run.events.uses_reserve {
-        free_part(paths);
-    } else if let Err(error) = paths.reserve_space() {
-        tracing::debug!("cannot reserve disk space: {error}");
-    }
+    run.events.uses_reserve = is_going_back && paths.is_disk_full();
 }
 
 /// Whether a full disk after the trial of `release` would say nothing about it, because space was short before or its
@@ -49,32 +42,5 @@ pub(super) fn around_update<'a, T>(
     validators: Validators<'_>,
     update: impl FnOnce(&mut Execution<'a>, Validators<'_>) -> T,
 ) -> T {
-    if !run.events.uses_reserve {
-        return update(run, validators);
-    }
-    let paths = run.working_copy.paths.clone();
-    free_part(&paths);
-    let check = validators.staged.map(|check| ReleasingCheck { check, paths });
-    let staged = check.as_ref().map(|check| check as &dyn TreeValidator);
-    update(run, Validators { staged, live: validators.live })
-}
-
-struct ReleasingCheck<'a> {
-    check: &'a dyn TreeValidator,
-    paths: WorkingCopyPaths,
-}
-
-impl TreeValidator for ReleasingCheck<'_> {
-    fn validate(&self, tree: &Path) -> Result<(), TreeRejection> {
-        self.check.validate(tree)?;
-        free_part(&self.paths);
-        Ok(())
-    }
-}
-
-fn free_part(paths: &WorkingCopyPaths) {
-    // The next write reports what is wrong with the disk.
-    if let Err(error) = paths.release_space() {
-        tracing::debug!("cannot free the reserved disk space: {error}");
-    }
+    update(run, validators)
 }

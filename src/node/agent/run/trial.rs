@@ -6,7 +6,7 @@
 use ecconfigd_api::ReleaseId;
 use ecconfigd_worktree::{RejectedBy, UpdateOutcome, UpdatedFiles};
 
-use super::{Execution, probe, recovery, reserve};
+use super::{Execution, probe, reserve};
 use crate::mail_server::confirm::{LoadMethod, MailServerTrial};
 use crate::mail_server::restart::{self, PendingRestart};
 use crate::{AgentEvent, Error};
@@ -64,10 +64,6 @@ pub(super) fn prepare<'a>(
     // the probe would count as an interrupted trial.
     if is_trial && run.events.baseline.is_none() {
         run.events.baseline = probe::baseline(run, release)?;
-    }
-    // The trial of a local commit has no previous tree to swap back.
-    if is_trial && run.state.memory.installed != Some(run.current) {
-        recovery::prepare_standby(run);
     }
     let restart_on_revert = if is_trial && may_restart && mail_server.can_restart() {
         restart::needed_after_revert(context, run.working_copy, change)?

@@ -13,7 +13,6 @@ pub mod in_place;
 pub mod new_file;
 pub mod plan;
 pub mod single_file;
-pub mod standby;
 mod tree;
 
 use std::collections::BTreeSet;

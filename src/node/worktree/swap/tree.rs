@@ -152,11 +152,7 @@ impl Updater<'_> {
         result
     }
 
-    pub(super) fn build_tree(
-        &self,
-        plans: &[CheckoutPlan],
-        generation: Generation,
-    ) -> Result<(), Error> {
+    fn build_tree(&self, plans: &[CheckoutPlan], generation: Generation) -> Result<(), Error> {
         let new_tree = &self.working_copy.paths.other_tree;
         let cache = self.working_copy.secrets().cache();
         discard_other_tree(&self.working_copy.paths)?;
