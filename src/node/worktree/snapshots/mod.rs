@@ -67,8 +67,11 @@ impl<'a> Snapshots<'a> {
         let contents = TreeContents::of(self.working_copy)?;
         let id = contents.id(paths)?;
         let spare = slot(paths, SPARE);
-        if !spare.fill(self.working_copy, &contents, id)? {
-            return Ok(None);
+        let filled = spare.fill(self.working_copy, &contents, id);
+        if !matches!(filled, Ok(true)) {
+            // A partial copy is of no use, and may have taken the last free blocks from the mail server.
+            let removed = remove_tree(&spare.0);
+            return filled.and(removed).map(|()| None);
         }
 
         // Otherwise a power failure could keep the name but lose files, and a revert would install what is left.

@@ -1,5 +1,6 @@
 //! Swaps a snapshot in, and puts the replaced tree away. Every step after the first rename can be repeated.
 
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::{fs, io};
 
@@ -14,9 +15,12 @@ use crate::paths::remove_file;
 use crate::recover::concurrent_edits::is_same_inode;
 use crate::recover::remove_tree::{discard_other_tree, remove_tree};
 use crate::scan::walk;
-use crate::secrets::placed;
+use crate::secrets::placed::{self, PlacedPaths};
 use crate::swap::exchange::{ensure_no_mount_points, exchange_files, sync_exchange};
-use crate::{Error, PlaintextState, SavedEdits, WorkingCopy, WorkingCopyPaths, disk};
+use crate::swap::new_file::{OWNER_ONLY, copy_metadata};
+use crate::{
+    Error, PlaintextState, SavedEdits, WorkingCopy, WorkingCopyPaths, disk, parent_directories,
+};
 
 /// The result of [`super::Snapshots::restore`].
 pub enum RestoreOutcome {
@@ -130,6 +134,10 @@ fn finish(working_copy: &WorkingCopy, generation: Generation) -> Result<Option<S
     if previous.tree().exists() {
         put_back(working_copy, &previous, generation.other())?;
     }
+    for checkout in &working_copy.checkouts {
+        // Drops the plaintexts of the replaced tree, which may be ordinary files in this one. That needs disk space.
+        let _ = working_copy.secrets().exclude(checkout, PlacedPaths::new());
+    }
     remove_tree(&previous.0)?;
     rename(&restoring.0, &previous.0)?;
     discard_other_tree(paths)?;
@@ -179,9 +187,9 @@ fn carry(
     let old = disk::join(from, path);
     let new = disk::join(to, path);
     match disk::path_state(to, path) {
-        Ok(PathState::Free) => fs::create_dir_all(new.parent().unwrap_or(to))
-            .and_then(|()| transfer(&old, &new))
-            .is_ok(),
+        Ok(PathState::Free) => {
+            copy_parents(from, to, path).and_then(|()| transfer(&old, &new)).is_ok()
+        }
         Ok(PathState::Occupied(found))
             if old.symlink_metadata().is_ok_and(|old| is_same_inode(&old, &found)) =>
         {
@@ -191,4 +199,16 @@ fn carry(
         }
         _ => false,
     }
+}
+
+/// Creates the missing directories of a path with their permissions, which may be all that keeps the file private.
+fn copy_parents(from: &Path, to: &Path, path: &[u8]) -> io::Result<()> {
+    for parent in parent_directories(path).filter(|parent| !disk::join(to, parent).exists()) {
+        let old = disk::join(from, parent);
+        let new = disk::join(to, parent);
+        let before = old.symlink_metadata()?;
+        fs::create_dir(&new)?;
+        copy_metadata(&new, &old, &before, before.mode() | OWNER_ONLY)?;
+    }
+    Ok(())
 }
