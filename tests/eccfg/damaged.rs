@@ -21,7 +21,7 @@ const DAMAGES: [Damage; 6] = [
     (
         ".git points elsewhere",
         |etc| fs::write(etc.join("conf/.git"), "gitdir: /nowhere\n").unwrap(),
-        "to move it aside, run `mv -i ",
+        "to move its repository aside, run `mv ",
     ),
     (
         "all repositories are missing",

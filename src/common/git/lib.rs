@@ -8,6 +8,8 @@
 pub mod diff;
 pub mod file_history;
 #[cfg(feature = "libgit2")]
+pub mod first_revision;
+#[cfg(feature = "libgit2")]
 pub mod libgit2;
 #[cfg(feature = "libgit2")]
 pub mod lines;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 pub use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::checkout_obstacle;
-use git2::{Blob, Index, Oid, Repository, RepositoryInitOptions, Revwalk, Sort};
+use git2::{Blob, Index, Oid, Repository, RepositoryInitOptions, Revwalk, Signature, Sort};
 
 use crate::generation::Generation;
 use crate::paths::{ROOT_REPOSITORY, remove_file};
@@ -16,7 +16,7 @@ use crate::scan::ignore::DEFAULT_IGNORE_PATTERNS;
 use crate::scan::{self, ScannedTree};
 use crate::secrets::permissions::restrict_directory;
 use crate::secrets::placed;
-use crate::tree_files::{FileVersion, TreeFiles, read_tree};
+use crate::tree_files::{FileVersion, TreeFiles, read_tree, write_tree};
 use crate::{Error, disk};
 
 /// The branch that nodes follow.
@@ -232,6 +232,16 @@ impl Checkout {
     /// The files in a commit. Empty if `commit` is `None`.
     pub fn files(&self, commit: Option<Oid>) -> Result<TreeFiles, Error> {
         Ok(read_tree(&self.repository, commit.map(|id| self.tree(id)).transpose()?)?)
+    }
+
+    /// Creates a commit that no server has, as the base of a tree that matches no revision.
+    pub(crate) fn placeholder_commit(&self, parent: Oid, files: &TreeFiles) -> Result<Oid, Error> {
+        let repository = &self.repository;
+        let tree = repository.find_tree(write_tree(repository, files)?)?;
+        let parent = repository.find_commit(parent)?;
+        let author = Signature::now("eccfg", "eccfg@localhost")?;
+        let message = "Local placeholder, replaced by the next pull";
+        Ok(repository.commit(None, &author, &author, message, &tree, &[&parent])?)
     }
 
     pub(crate) fn tree(&self, commit: Oid) -> Result<Oid, Error> {

@@ -4,14 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, Metadata};
 use std::path::Path;
 
-use git2::{Index, Oid, Repository, Signature};
+use git2::{Index, Oid, Repository};
 
 use crate::merge::{ConflictSide, MergeConflict, index_conflicts, take_side};
 use crate::secrets::permissions::restrict_if_private_key;
 use crate::swap::new_file::{OWNER_ONLY, create_file};
-use crate::tree_files::{
-    FILE, FileVersion, TreeFiles, index_entry, parent_directories, write_tree,
-};
+use crate::tree_files::{FILE, FileVersion, TreeFiles, index_entry, parent_directories};
 use crate::{Checkout, Error, FileStatus, LocalChange, UpdatedFiles, WorkingCopy, disk};
 
 /// Changes individual files and the index of a locked working copy.
@@ -259,12 +257,7 @@ impl TreeEditor<'_> {
     fn create_local_commit(&self, checkout: &Checkout, edits: &FileEdits) -> Result<Oid, Error> {
         let before = self.working_copy.head(checkout)?;
         let files = with_edits(&checkout.files(Some(before))?, edits);
-        let repository = &checkout.repository;
-        let tree = repository.find_tree(write_tree(repository, &files)?)?;
-        let parent = repository.find_commit(before)?;
-        let author = Signature::now("eccfg", "eccfg@localhost")?;
-        let message = "Local placeholder for a pushed commit, replaced by the next pull";
-        Ok(repository.commit(None, &author, &author, message, &tree, &[&parent])?)
+        checkout.placeholder_commit(before, &files)
     }
 
     /// Schedules the added and deleted files for the next commit, like `eccfg add` and `eccfg delete`.

@@ -66,6 +66,8 @@ pub enum Error {
         tree: PathBuf,
         path: Vec<u8>,
     },
+    /// A symbolic link is where the release has a directory.
+    LinkedDirectory(PathBuf),
     UntrackedFile {
         tree: PathBuf,
         path: Vec<u8>,
@@ -125,8 +127,8 @@ impl ToMessage for Error {
                 "{} is a git checkout that was not created by eccfg",
                 tree.display()
             ))
-            .hint(move_aside(tree))
-            .hint("to check out a working copy in its place, run `eccfg bootstrap SERVER`"),
+            .hint(format!("to move its repository aside, run `mv {0}/.git {0}.git`", shell_quote(tree)))
+            .hint("to make its files a working copy, then run `eccfg bootstrap SERVER`"),
             Self::Damaged { file, problem } => {
                 Message::new(format!("the working copy is damaged: {} {problem}", file.display()))
                     .hint(START_OVER)
@@ -199,6 +201,14 @@ impl ToMessage for Error {
                 printable(path)
             ))
             .hint(move_aside(&disk::join(tree, path))),
+            Self::LinkedDirectory(link) => Message::new(format!(
+                "{} is a symbolic link, but the subcluster has a directory of that name",
+                link.display()
+            ))
+            .hint(format!(
+                "to replace it with a copy of its target, run `cp -a {0}/. {0}.copy && rm {0} && mv {0}.copy {0}`",
+                shell_quote(link)
+            )),
             Self::UntrackedFile { tree, path } => {
                 Message::new(format!("untracked file {} would be overwritten", printable(path)))
                     .note("nothing was changed")

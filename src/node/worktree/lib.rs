@@ -14,6 +14,7 @@
 //! | `edit_snapshot` | records the local edits that worked, and sets newer ones aside in a revert |
 //! | `reserved_file` | replaces a small file on a full disk |
 //! | `proposed` | saves proposed changes outside the tree, resets them, and restores them |
+//! | `first_contact` | checks out into a directory that has files, and recognizes the packaged templates |
 //! | `takeover` | converts a Subversion working copy |
 //!
 //! Invariant: even after a crash at any step, no local edit is lost, and a node's readers see either the old revision or
@@ -26,6 +27,7 @@ mod disk;
 mod edit;
 mod edit_snapshot;
 mod error;
+mod first_contact;
 mod generation;
 mod paths;
 mod plain_index;
@@ -48,6 +50,7 @@ pub use self::checkout::{BOOT, Checkout, GLOBAL, UPSTREAM, first_parents, revisi
 pub use self::edit::{FileEdits, TreeEditor, store_file, with_edits};
 pub use self::edit_snapshot::{EditSnapshot, NewEdit, SavedEdits};
 pub use self::error::Error;
+pub use self::first_contact::FoundFiles;
 pub use self::merge::{ConflictSide, MergeConflict, MergeStrategy};
 pub use self::paths::{WorkingCopyLock, WorkingCopyPaths};
 pub use self::proposed::{RestoredProposal, SavedProposal};

@@ -32,7 +32,7 @@ pub use checks::{
     check_proposal, compare_proposal, compare_revisions, known_nodes, preview_commit, scope_names,
     summarize_proposal, summarize_revisions, unaffected_by_release,
 };
-pub use prepare::{ImportedHistory, NewFiles, PreparedChange, SavedFile, is_from_templates};
+pub use prepare::{ImportedHistory, NewFiles, PreparedChange, SavedFile};
 pub use push_rules::{
     MAX_TREE_SIZE_CACHE_BYTES, OtherAuthorRevisions, PushPart, PushValidation, Pusher, Verdict,
     authorize_creation, entry_rejection_reason, is_ordinary_ref, measure_running,

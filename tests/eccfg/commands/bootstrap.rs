@@ -3,6 +3,7 @@
 use std::fs;
 use std::net::TcpListener;
 use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::fs::MetadataExt;
 use std::process::{Command, Stdio};
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
@@ -79,20 +80,83 @@ fn unknown_subcluster_changes_nothing() {
     machine.assert_clean();
 }
 
+const OWN_MAIN_FILE: &str = "include \"common.conf\"\nESMTP_Listener { Listen \":587\" { } }\n";
+
+/// Bootstraps a machine that has files, and returns the commands in the hints.
+fn first_contact(machine: &Machine) -> Vec<String> {
+    let line = format!("bootstrap --fingerprint {} {}", machine.fingerprint, machine.server);
+    let output = machine.run(&line);
+    let printed = String::from_utf8(output.stderr).unwrap();
+    assert!(output.status.success(), "{printed}");
+    let hints = printed.lines().filter(|line| line.starts_with("hint: "));
+    hints.map(|hint| hint.split('`').nth(1).unwrap().to_owned()).collect()
+}
+
+fn run_hint(machine: &Machine, hint: &str) {
+    for command in hint.split(" && ") {
+        let words = shlex::split(command).unwrap();
+        let words: Vec<&str> = words.iter().map(String::as_str).collect();
+        let output = match words[..] {
+            ["eccfg", ref arguments @ ..] => machine.eccfg(arguments).output(),
+            _ => Command::new("sh").args(["-c", command]).output(),
+        };
+        succeeds(output.unwrap());
+    }
+}
+
 #[test]
-fn conflicting_existing_files_are_not_overwritten() {
+fn existing_files_are_untouched_and_no_sample_hides_them() {
     let server = Server::start();
     let machine = Machine::new(&server);
-    machine.write("default/ecelerity.conf", "own\n");
-    let line = format!("bootstrap --fingerprint {} {}", machine.fingerprint, machine.server);
-    let printed = machine.fails(1, &line);
-    assert!(
-        printed.contains("C    default/ecelerity.conf  (added both locally and upstream)"),
-        "{printed}"
+    let own = ["default/ecelerity.conf", "global/common.conf", "default/site/limits.conf"];
+    for (path, content) in own.into_iter().zip([OWN_MAIN_FILE, "# own\n", "# limits\n"]) {
+        machine.write(path, content);
+        machine.chmod(path, 0o640);
+    }
+    let stat = |path: &str| {
+        let file = machine.conf.join(path).metadata().unwrap();
+        (file.ino(), file.mode(), file.uid(), file.modified().unwrap())
+    };
+    let before = own.map(stat);
+
+    // Discarding would leave the samples, so it is not offered.
+    let [commit] = &first_contact(&machine)[..] else { panic!() };
+    assert_eq!(own.map(stat), before);
+    assert!(!machine.has("default/common.conf") && machine.has("default/eccluster.conf"));
+    assert_eq!(
+        machine.ok("status"),
+        "D    default/common.conf\nM    default/ecelerity.conf\n?    default/site/limits.conf\n?    global/common.conf\n"
     );
-    assert!(printed.contains("move the directory aside, bootstrap"), "{printed}");
-    assert_eq!(machine.files(), ["default/ecelerity.conf"]);
-    assert_eq!(machine.read("default/ecelerity.conf"), "own\n");
+
+    run_hint(&machine, commit);
+    machine.assert_clean();
+    let next = Machine::of(&server);
+    assert_eq!(next.files(), machine.files());
+    assert_eq!(next.read("default/ecelerity.conf"), OWN_MAIN_FILE);
+}
+
+#[test]
+fn files_that_only_the_release_has_are_not_deleted_and_own_files_can_be_discarded() {
+    let server = Server::start();
+    let first = Machine::of(&server);
+    first
+        .commit_file("default/ecelerity.conf", first.read("default/ecelerity.conf") + "# edited\n");
+    first.commit_file("mta1/node.conf", "# mta1\n");
+    first.commit_file("global/ecconfigd.conf", "# settings\n");
+
+    let machine = Machine::new(&server);
+    machine.write("default/ecelerity.conf", "# older\n");
+    machine.write("mta2/node.conf", "# mta2\n");
+    machine.write("default/it's new.conf", "# new\n");
+    let [_, discard] = &first_contact(&machine)[..] else { panic!() };
+    assert_eq!(
+        machine.ok("status"),
+        "M    default/ecelerity.conf\n?    default/it's new.conf\n?    mta2/node.conf\n"
+    );
+
+    run_hint(&machine, discard);
+    machine.assert_clean();
+    assert_eq!(machine.files(), first.files());
 }
 
 #[test]

@@ -12,7 +12,7 @@ mv "$(grep -l 'tar --extract' "$blocks"/*)" "$tarball"
 secret='correct horse battery staple'
 # The responses to a block's prompts.
 responses_for() { # BLOCK
-    ! grep -qE ' (passwd|bootstrap) ' "$1" || printf '%s\n' "$secret" "$secret"
+    ! grep -qE ' (passwd|bootstrap|commit) ' "$1" || printf '%s\n' "$secret" "$secret"
 }
 version() {
     # shellcheck disable=SC2016 # dpkg-query expands it
@@ -23,6 +23,11 @@ reads() { # as admin, with the password that was entered
 }
 levels() {
     in_host cat /opt/msys/ecelerity/etc/environment
+}
+conf=/opt/msys/ecelerity/etc/conf
+own_main_file='Relay_Hosts = ( "192.0.2.0/24" )'
+write_own_files() {
+    sh_in_host "mkdir -p $conf/default && echo '$own_main_file' >$conf/default/ecelerity.conf && chown -R ecuser: $conf"
 }
 
 # The host has neither git nor curl.
@@ -53,6 +58,7 @@ for block in "$blocks"/*; do
     # Simulate the release of the next version.
     ! grep -q 'apt install' "$block" || [ ! -e "$host_root/var/ecconfigd/accounts" ] ||
         copy_package "$(package_of_version 99.0)"
+    ! grep -q ' bootstrap ' "$block" || check "the mail server has its own files" write_own_files
     ! grep -q signed.crt "$block" || check "the authority signs the request" sign_request
     mapfile -t responses < <(responses_for "$block")
     check "install.md: $(head -n 1 "$block")" run_block "$block" "${responses[@]}"
@@ -65,7 +71,8 @@ check_output 'Authentication failed' "git's pin has survived both new certificat
     as_client 'git ls-remote https://nobody:x@localhost:2027/config/default'
 check "so has the node's" in_host /opt/msys/ecelerity/bin/eccfg pull
 check "admin can log in with the password that was entered" reads
-check "the node has a working copy" in_host test -e /opt/msys/ecelerity/etc/conf/default/ecelerity.conf
+check_equal "$own_main_file" "$(in_host cat $conf/default/ecelerity.conf)" "the node has kept its file"
+check_equal "" "$(in_host /opt/msys/ecelerity/bin/eccfg status)" "and has committed it"
 check_within 60 "eccfg-watch is running and has reported" \
     sh_in_host 'systemctl --quiet is-active eccfg-watch && grep -q "\"node\"" /var/ecconfigd/nodes'
 check_equal "ECCONFIGD_ARGS='--log-level 5'" "$(levels)" "the log level is set permanently"

@@ -34,12 +34,16 @@ impl Node {
     }
 
     fn create(directory: &Path, files: Files) -> Self {
+        let mut node = Self::without_checkout(directory);
+        node.update(files);
+        node
+    }
+
+    fn without_checkout(directory: &Path) -> Self {
         let paths = WorkingCopyPaths::of(&directory.join("conf")).unwrap();
         let lock = WorkingCopyLock::acquire(&paths).unwrap();
         let working_copy = WorkingCopy::create(&lock, &paths, "west", "https://server").unwrap();
-        let mut node = Self { working_copy, lock };
-        node.update(files);
-        node
+        Self { working_copy, lock }
     }
 
     fn open(directory: &Path) -> Self {
@@ -223,6 +227,7 @@ fn ignored_files_stay_live_and_are_never_copied() {
     node.update(TWO);
     let two = node.take();
     node.write("logs/mail~", "");
+    chmod(&node.path("logs"), 0o750);
     let mut log = File::options().append(true).open(node.path("logs/mail~")).unwrap();
 
     for id in [one, two, one] {
@@ -231,6 +236,7 @@ fn ignored_files_stay_live_and_are_never_copied() {
     }
     assert_eq!([node.read("d/a~"), node.read("logs/mail~")], ["old", "xxx"]);
     assert_eq!(log.metadata().unwrap().nlink(), 1);
+    assert_eq!(node.path("logs").metadata().unwrap().mode() & 0o777, 0o750);
 }
 
 #[test]
@@ -332,6 +338,23 @@ fn secrets_are_private_in_a_snapshot_and_go_with_it() {
 }
 
 #[test]
+fn first_snapshot_is_the_directory_as_found_and_lacks_no_file() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut node = Node::without_checkout(directory.path());
+    node.write("d/a", "own");
+    node.write("d/key", "own key");
+    let commits = [node.commit(0, ONE), node.commit(1, ONE)];
+    let plan = node.working_copy.plan(&commits, MergeStrategy::Abort).unwrap();
+    let found = node.working_copy.adopt_files(&node.lock, plan).unwrap();
+    assert!(node.working_copy.is_at(&commits).unwrap());
+    assert_eq!(["d/a", "d/key", "d/same"].map(|path| node.read(path)), ["own", "own key", "same"]);
+
+    node.restore(found.snapshot.unwrap());
+    assert!(!node.path("d/same").exists() && !node.path("global/g").exists());
+    assert_eq!(node.git_status("."), " M d/a\n?? d/key\n");
+}
+
+#[test]
 fn snapshot_of_another_subcluster_is_restored_with_its_name() {
     let (mut node, _directory) = Node::new(ONE);
     let id = node.take();
@@ -393,6 +416,7 @@ fn revert_works_without_a_free_block() {
     let mut fill = || while filler.write_all(&[0; 4096]).is_ok() {};
     fill();
     assert!(node.snapshots().take().is_err());
+    assert!(!slot(&node.working_copy.paths, SPARE).0.exists());
     fill();
     assert_eq!(names(&node.restore(one).unwrap()), ["d/a"].into());
     for id in [two, one] {

@@ -1,11 +1,12 @@
 //! The first revision of a new subcluster, which holds the packaged templates.
 
+use ecconfigd_git::first_revision::{FROM_TEMPLATES, WITHOUT_FILES};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::{
     Author, BOOT, Error, Quarantine, RefUpdate, Store, SubclusterName, signature,
 };
-use git2::{Buf, Commit, Oid, Repository};
+use git2::{Buf, Oid, Repository};
 
 use crate::PreparedChange;
 
@@ -28,17 +29,6 @@ const DEFAULT_FILES: &[(&str, &[u8])] = &[
     template!("ecelerity-cluster.conf"),
     template!("ecelerity.conf"),
 ];
-
-/// The commit message suffix by which [`is_from_templates`] recognizes existing revisions. Do not reword it.
-const FROM_TEMPLATES: &str = ", from the templates\n";
-/// Like [`FROM_TEMPLATES`], for an empty first revision.
-const WITHOUT_FILES: &str = ", without files\n";
-
-/// Whether this is a first revision that a server generated.
-pub fn is_from_templates(commit: &Commit<'_>) -> bool {
-    let ends_with = |end: &&str| commit.message_bytes().ends_with(end.as_bytes());
-    commit.parent_count() == 0 && [FROM_TEMPLATES, WITHOUT_FILES].iter().any(ends_with)
-}
 
 /// Prepares a new subcluster whose revision 1 holds the packaged templates.
 pub fn from_templates(

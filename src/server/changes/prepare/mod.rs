@@ -22,7 +22,7 @@ pub use self::copy::{copy, restore};
 pub use self::edit::{NewFiles, change_id, commit};
 pub use self::error::Error;
 pub(crate) use self::first_revision::template_tree;
-pub use self::first_revision::{from_templates, is_from_templates, without_files, without_history};
+pub use self::first_revision::{from_templates, without_files, without_history};
 pub use self::imported_history::{ImportedHistory, import};
 pub use self::merge::merge;
 pub use self::overlay::{OverlaidFiles, OverlaidSecrets};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ecconfigd_base::message::Message;
-use ecconfigd_changes::is_from_templates;
+use ecconfigd_git::first_revision::is_from_templates;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_repository::{BOOT, RefUpdate};
 use git2::{Oid, Repository};

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::message::Message;
-use ecconfigd_changes::is_from_templates;
+use ecconfigd_git::first_revision::is_from_templates;
 use ecconfigd_repository::{BOOT, SubclusterName};
 use git2::Repository;
 use nix::fcntl::renameat;

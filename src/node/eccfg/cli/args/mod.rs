@@ -138,6 +138,8 @@ pub enum EccfgCommand {
     Checkout(CheckoutOptions),
     /// Make this machine a node and fetch its configuration.
     ///
+    /// Files that are already in the directory stay as they are, and become local changes to commit or discard.
+    ///
     /// To add a node without a password, run `eccfg token create --node NAME --subcluster NAME` where you are logged
     /// in, or `ecconfigd token --node NAME` on a server. Both print the bootstrap command to run on the node.
     ///

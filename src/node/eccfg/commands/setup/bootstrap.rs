@@ -20,7 +20,7 @@ use ecconfigd_worktree::{
 
 use super::enrollment::{Enrollment, prepare_registration};
 use super::register::is_registered_as;
-use super::{cluster_boot_file, join};
+use super::{cluster_boot_file, found_files, join};
 use crate::Error;
 use crate::cli::args::BootstrapOptions;
 use crate::cli::caller_files::CallerFiles;
@@ -99,14 +99,13 @@ fn set_up_node(
     lock::recover(session.agent(), &lock, &mut working_copy)?;
 
     let node_name = options.enrollment.node_name.as_deref();
-    let (plan, assignment) = plan_first_checkout(
-        session,
-        &mut enrollment.remote,
-        &working_copy,
-        node_name,
-        &mut result.local,
-    )
-    .map_err(|error| explain_unknown_subcluster(error, &mut enrollment.remote, subcluster))?;
+    let (plan, assignment) =
+        plan_first_checkout(session, &mut enrollment.remote, &working_copy, node_name).map_err(
+            |error| explain_unknown_subcluster(error, &mut enrollment.remote, subcluster),
+        )?;
+    if !is_first {
+        ensure_no_conflicts(session, &working_copy, &plan, &mut result.local)?;
+    }
     // Write cluster.boot before the working copy exists, so that an interrupted bootstrap can simply be rerun.
     if !options.singlenode {
         write_cluster_boot(session, subcluster, node_name)?;
@@ -114,17 +113,21 @@ fn set_up_node(
     enrollment.store_password()?;
     let plan = with_secrets(session, &mut enrollment, &lock, &working_copy, plan)?;
 
-    let had_files = paths.tree.exists();
-    let created = working_copy.updater(&lock).apply(plan, Validators::default())?;
+    let found = if is_first && plan.has_local_files() {
+        let found = working_copy.adopt_files(&lock, plan)?;
+        changes::print_checkout(session.output, &paths.tree, &found.added, &mut result.local);
+        Some(found)
+    } else {
+        let created = working_copy.updater(&lock).apply(plan, Validators::default())?;
+        changes::print_checkout(session.output, &paths.tree, &created, &mut result.local);
+        None
+    };
+    result.local.changed.mark();
     if !is_first {
         working_copy.set_server(&lock, &origin)?;
     }
-    if had_files {
-        working_copy.secrets().restrict_private_keys()?;
-    }
-    result.local.changed.mark();
-    changes::print_checkout(session.output, &paths.tree, &created, &mut result.local);
 
+    // FIRST CONTACT CALL SITE: `ecconfigd_agent::first_contact` replaces the next four lines, and gets `found`.
     let mut state = initial_state(session, &working_copy, subcluster, assignment)?;
     // A mail server may be running with the previous files.
     state.memory.reload_pending |= !is_first;
@@ -136,6 +139,9 @@ fn set_up_node(
     // Edits often follow a bootstrap, so the next report must scan for them again.
     AgentState::update_if_possible(&paths.state, |record| record.clean_scan = None);
     session.learn_members(&mut enrollment.remote);
+    if found.is_some() {
+        found_files::explain(session, &working_copy)?;
+    }
     if options.singlenode || enrollment.has_token {
         Ok(())
     } else {
@@ -341,17 +347,12 @@ fn subcluster(options: &BootstrapOptions, boot: Option<&ClusterBoot>) -> String 
     options.clustername.clone().or(configured).unwrap_or_else(|| DEFAULT_SUBCLUSTER.to_owned())
 }
 
-/// Fetches the release that this node starts with, and plans the first checkout. Existing files count as local
-/// changes. If they conflict with the server's files, the conflicts are printed and nothing is changed.
-///
-/// # Errors
-/// [`Error::Refused`] if files conflict, or another [`Error`] if the fetch fails.
+/// Fetches the release that this node starts with, and plans the first checkout.
 fn plan_first_checkout(
     session: &Session,
     remote: &mut Remote,
     working_copy: &WorkingCopy,
     node_name: Option<&str>,
-    result: &mut FilesResult,
 ) -> Result<(UpdatePlan, Option<Assignment>), Error> {
     let names = working_copy.subclusters();
     let node = node_name.map(str::to_owned).or(known_name(session.agent())?);
@@ -371,16 +372,25 @@ fn plan_first_checkout(
         fetch_commit(session.agent(), remote, checkout, commit)?;
         checkout.set_upstream(commit)?;
     }
-    let plan = working_copy.plan(&commits, MergeStrategy::Abort)?;
+    Ok((working_copy.plan(&commits, MergeStrategy::Abort)?, assignment))
+}
+
+/// The edits of a working copy that is set up again belong to its old revision, so they have to merge.
+fn ensure_no_conflicts(
+    session: &Session,
+    working_copy: &WorkingCopy,
+    plan: &UpdatePlan,
+    result: &mut FilesResult,
+) -> Result<(), Error> {
     if plan.conflicts.is_empty() {
-        return Ok((plan, assignment));
+        return Ok(());
     }
     changes::print_conflicts(session.output, &plan.conflicts, result);
     Err(Error::refused(
         format!(
-            "existing files in {} conflict with the server's",
+            "local edits in {} conflict with the server's files",
             working_copy.paths.tree.display()
         ),
-        ["move the directory aside, bootstrap again, and copy back the files that you need"],
+        ["save a copy of the files marked C, run `eccfg revert FILE` on each, and try again"],
     ))
 }

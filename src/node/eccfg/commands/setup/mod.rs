@@ -4,6 +4,7 @@ pub mod bootstrap;
 pub mod checkout;
 mod cluster_boot_file;
 mod enrollment;
+mod found_files;
 pub mod join;
 pub mod login;
 pub mod password;
