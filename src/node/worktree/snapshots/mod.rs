@@ -28,7 +28,7 @@ use self::contents::TreeContents;
 pub use self::contents::TreeId;
 pub use self::restore::RestoreOutcome;
 pub(crate) use self::restore::{interrupted_restore, recover_restore};
-use self::slot::Slot;
+use self::slot::SnapshotSlot;
 use crate::recover::remove_tree::remove_tree;
 use crate::swap::exchange::exchange_files;
 use crate::{Error, Updater, WorkingCopy, WorkingCopyLock, WorkingCopyPaths, disk};
@@ -126,8 +126,8 @@ impl<'a> Snapshots<'a> {
     }
 }
 
-fn slot(paths: &WorkingCopyPaths, name: impl ToString) -> Slot {
-    Slot(paths.snapshots().join(name.to_string()))
+fn slot(paths: &WorkingCopyPaths, name: impl ToString) -> SnapshotSlot {
+    SnapshotSlot(paths.snapshots().join(name.to_string()))
 }
 
 fn stored(paths: &WorkingCopyPaths) -> Result<Vec<TreeId>, Error> {

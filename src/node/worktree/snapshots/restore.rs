@@ -7,7 +7,7 @@ use std::{fs, io};
 use ecconfigd_base::message::{Message, log_warning};
 
 use super::contents::{TreeContents, TreeId};
-use super::slot::Slot;
+use super::slot::SnapshotSlot;
 use super::{LIVE, live_snapshot, rename, slot};
 use crate::disk::PathState;
 use crate::generation::Generation;
@@ -97,7 +97,7 @@ pub(crate) fn recover_restore(working_copy: &WorkingCopy) -> Result<(), Error> {
     Ok(())
 }
 
-fn restoring(paths: &WorkingCopyPaths, generation: Generation) -> Slot {
+fn restoring(paths: &WorkingCopyPaths, generation: Generation) -> SnapshotSlot {
     slot(paths, format_args!("restoring-{}", generation.name()))
 }
 
@@ -145,7 +145,11 @@ fn finish(working_copy: &WorkingCopy, generation: Generation) -> Result<Option<S
 }
 
 /// Makes a slot that has its tree a snapshot again, with the metadata of this generation.
-fn put_back(working_copy: &WorkingCopy, slot: &Slot, generation: Generation) -> Result<(), Error> {
+fn put_back(
+    working_copy: &WorkingCopy,
+    slot: &SnapshotSlot,
+    generation: Generation,
+) -> Result<(), Error> {
     let Some(record) = slot.record() else { return remove_tree(&slot.0) };
     for (number, checkout) in working_copy.checkouts.iter().enumerate() {
         if !slot.git_metadata(number).exists() {

@@ -22,7 +22,7 @@ use crate::swap::new_file::{OWNER_ONLY, copy_metadata, create_new};
 use crate::{Error, FileVersion, WorkingCopy, disk};
 
 /// A directory that holds a tree, git's metadata for each of its checkouts, and a [`SlotRecord`].
-pub(super) struct Slot(pub PathBuf);
+pub(super) struct SnapshotSlot(pub PathBuf);
 
 /// What was copied into a slot. It is written last, so a slot without one holds no snapshot.
 #[derive(Serialize, Deserialize)]
@@ -61,7 +61,7 @@ impl SlotRecord {
     }
 }
 
-impl Slot {
+impl SnapshotSlot {
     pub fn tree(&self) -> PathBuf {
         self.0.join("tree")
     }
