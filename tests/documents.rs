@@ -35,7 +35,9 @@ fn journal_catalog_explains_every_event() {
 #[test]
 fn public_type_names_are_unique() {
     let mut seen = BTreeSet::new();
-    for file in sources(Path::new("src")) {
+    // No document refers to the types of a test.
+    let is_product = |file: &PathBuf| !file.iter().any(|name| name == "tests");
+    for file in sources(Path::new("src")).into_iter().filter(is_product) {
         for line in
             fs::read_to_string(&file).unwrap().lines().filter(|line| line.starts_with("pub"))
         {

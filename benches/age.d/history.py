@@ -120,8 +120,9 @@ class Site:
 def report(node, assignment):
     release = {name: half["commit"] for name, half in assignment["release"].items()}
     agent = {
-        "handled": {"epoch": assignment["epoch"], "generation": assignment["generation"], "release": release},
-        "current": release,
+        "handled": {"epoch": assignment["epoch"], "generation": assignment["generation"],
+                    "retries": assignment.get("retries", 0), "release": release},
+        "checked_out": release,
         "loaded": release,
         "health": "healthy",
         "has_mail_server": True,

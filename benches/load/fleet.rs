@@ -1,4 +1,4 @@
-//! Simulated nodes that speak the protocol of `eccfg watch` and run its state machine, without files or mail servers.
+//! Simulated nodes that speak the protocol of `eccfg watch`, without files or mail servers.
 //!
 //! | command | output |
 //! |---|---|
@@ -11,9 +11,8 @@
 use std::io;
 use std::time::{Duration, Instant};
 
-use ecconfigd_api::{Assignment, NodeReport, Release, ReleaseId, SubclusterHead, UpdateMethod};
-use ecconfigd_fleet::agent::{
-    ActionResult, AgentAction, AgentMemory, AgentRequest, AgentRun, NodeFiles,
+use ecconfigd_api::{
+    AgentReport, Assignment, HandledAssignment, NodeReport, Obstacle, SubclusterHead,
 };
 use http_body_util::Full;
 use hyper::header::{CONTENT_TYPE, ETAG, IF_NONE_MATCH, USER_AGENT};
@@ -42,41 +41,8 @@ struct Node {
     etag: String,
     /// The last assignment, until the node acts on it.
     assignment: Option<Assignment>,
-    memory: AgentMemory,
-    files: Option<Files>,
-}
-
-/// A simulated working copy.
-struct Files {
-    current: ReleaseId,
-    /// The releases that the node has been assigned.
-    known: Vec<Release>,
-}
-
-impl NodeFiles for Files {
-    fn current(&self) -> ReleaseId {
-        self.current
-    }
-
-    fn is_newer(&self, release: ReleaseId, other: ReleaseId) -> bool {
-        let find = |id| self.known.iter().find(|known| known.id() == id);
-        find(release).zip(find(other)).is_some_and(|(release, other)| {
-            release.own.revision > other.own.revision
-                || release.global.revision > other.global.revision
-        })
-    }
-
-    fn has_same_files(&self, release: ReleaseId, other: ReleaseId) -> bool {
-        release == other
-    }
-
-    fn may_need_restart(&self, _: ReleaseId, _: ReleaseId) -> bool {
-        false
-    }
-
-    fn keeps_change(&self, release: ReleaseId, before: ReleaseId, after: ReleaseId) -> bool {
-        release == after && before != after
-    }
+    /// `None` until the node has its first release.
+    agent: Option<AgentReport>,
 }
 
 impl Node {
@@ -85,8 +51,7 @@ impl Node {
         let name = format!("mta{number}");
         let peer = if has_key { peer.with_key(&name).await? } else { peer.clone() };
         let etag = "\"\"".to_owned();
-        let memory = AgentMemory::default();
-        Ok(Self { name, peer, connection: None, etag, assignment: None, memory, files: None })
+        Ok(Self { name, peer, connection: None, etag, assignment: None, agent: None })
     }
 
     /// Acts on the last assignment, reports, and waits for the next one. Returns whether that has another revision of
@@ -114,56 +79,37 @@ impl Node {
         let heads: Vec<SubclusterHead> = serde_json::from_slice(response.body())?;
         let assignment = heads.into_iter().find_map(|head| head.assignment);
         let assigned = self.assignment.insert(assignment.ok_or("the response has no assignment")?);
-        let current = self.files.as_ref().map(|files| files.current.own);
+        let current = self.agent.map(|agent| agent.checked_out.own);
         Ok(current != Some(assigned.release.own.commit))
     }
 
-    /// Runs the agent on the last assignment. Every action succeeds at once, except for a trial if `passes` is false.
+    /// Acts on the last assignment. Its release is confirmed at once, or rejected if `passes` is false.
     fn update(&mut self, passes: bool) {
         let Some(assignment) = self.assignment.take() else { return };
-        let memory = &mut self.memory;
-        let current = assignment.release.id();
-        let files = self.files.get_or_insert_with(|| {
-            *memory = AgentMemory::bootstrapped(current, Some((SUBCLUSTER, &assignment)));
-            Files { current, known: Vec::new() }
-        });
-        for release in [assignment.release, assignment.stable] {
-            if !files.known.contains(&release) {
-                files.known.push(release);
-            }
-        }
-        let request = AgentRequest { has_mail_server: true, ..AgentRequest::default() };
-        let Ok(mut run) = AgentRun::start(memory, files, SUBCLUSTER, assignment, request) else {
-            return;
+        let release = assignment.release.id();
+        let kept = self.agent.filter(|_| !passes).map(|agent| agent.checked_out);
+        let handled = HandledAssignment {
+            epoch: assignment.epoch,
+            generation: assignment.generation,
+            retries: assignment.retries,
+            release,
+            obstacle: kept.map(|_| Obstacle::Rejected),
         };
-        loop {
-            let before = memory.clone();
-            let action = run.next(memory, files);
-            let result = match action {
-                AgentAction::Done(_) => return,
-                AgentAction::Install { is_trial: true, .. } if !passes => ActionResult::Failed,
-                AgentAction::Install { release, is_trial, .. } => {
-                    files.current = release;
-                    ActionResult::Installed { needs_reload: !is_trial }
-                }
-                AgentAction::Adopt { is_trial, .. } => {
-                    ActionResult::Installed { needs_reload: !is_trial }
-                }
-                _ => ActionResult::Succeeded,
-            };
-            run.finish(memory, &before, files, action, result);
-        }
+        self.agent = Some(AgentReport {
+            handled: Some(handled),
+            healthy_for: assignment.bake,
+            stable_works: true,
+            ..AgentReport::running(kept.unwrap_or(release))
+        });
     }
 
-    /// `None` until the node has its first release.
     fn report(&self) -> Option<NodeReport> {
-        let current = self.files.as_ref()?.current;
         Some(NodeReport {
             node: self.name.clone(),
             subcluster: SUBCLUSTER.to_owned(),
             instance: 1_234_567,
             version: VERSION.to_owned(),
-            agent: self.memory.report(current, true, UpdateMethod::Watch),
+            agent: self.agent?,
             health_age: Some(0),
             ..NodeReport::default()
         })

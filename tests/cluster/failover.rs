@@ -144,7 +144,7 @@ fn nodes_leave_a_member_that_cannot_apply_a_change() {
 }
 
 #[test]
-fn without_a_quorum_nodes_still_pull_and_every_view_explains_the_effect() {
+fn without_a_quorum_nodes_keep_their_files_and_every_view_explains_the_effect() {
     const EFFECT: &str = "commits fail; mail is not affected";
     let mut machines = Machines::cluster(3);
     let dir = scratch_dir();
@@ -159,11 +159,9 @@ fn without_a_quorum_nodes_still_pull_and_every_view_explains_the_effect() {
     let members = fails(machines.ecconfigd(0, &["members"]));
     assert!(members.contains(EFFECT), "{members}");
     assert!(!crate::fixture::machines::column(&members, "ROLE").contains(&"leader"), "{members}");
-    let pulled = node.pull();
-    assert!(
-        pulled.status.success() && String::from_utf8_lossy(&pulled.stderr).contains(EFFECT),
-        "{pulled:?}"
-    );
+    let pulled = fails(node.pull());
+    assert!(pulled.contains(EFFECT), "{pulled}");
+    assert_eq!(node.read("conf/default/last.conf"), "# last\n");
     machines.all[0].running().wait_for_log(EFFECT);
     assert!(machines.curl(0, "/subclusters/default/leader").send().text().contains(EFFECT));
 }

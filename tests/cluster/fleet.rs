@@ -123,7 +123,8 @@ impl Drop for Node {
 #[test]
 fn no_node_stays_on_a_revision_that_its_mail_server_did_not_confirm() {
     let mut machines = Machines::cluster(3);
-    succeeds(machines.push(0, "global", "ecconfigd.conf", "nodes { confirm = 2 }\n"));
+    let settings = "nodes { confirm = 2 }\nrollout { bake = 1 }\n";
+    succeeds(machines.push(0, "global", "ecconfigd.conf", settings));
     let push = |machines: &Machines, member: usize, content: &str| {
         succeeds(machines.push(member, "default", "a.conf", content));
     };
@@ -136,8 +137,9 @@ fn no_node_stays_on_a_revision_that_its_mail_server_did_not_confirm() {
     for (number, sabotage) in ["invalid", "unhealthy", "hangs"].into_iter().enumerate() {
         let before = if number == 0 { "good\n".to_owned() } else { format!("good {number}\n") };
         eventually("all nodes have the good revision", || all_at(&nodes, &before));
+        wait_for(&machines, "complete");
         push(&machines, number, &format!("{sabotage}\n"));
-        wait_for_stop(&machines);
+        wait_for(&machines, "stopped");
         eventually("all nodes have reverted", || all_at(&nodes, &before));
         let reverted = nodes.iter().filter(|node| node.log().contains("reverted to revision"));
         assert!(2 * reverted.count() > count, "{sabotage}");
@@ -146,6 +148,7 @@ fn no_node_stays_on_a_revision_that_its_mail_server_did_not_confirm() {
 
     // During the health checks, kill a member that some nodes poll, and restart half of the nodes.
     eventually("all nodes have the good revision", || all_at(&nodes, "good 3\n"));
+    wait_for(&machines, "complete");
     push(&machines, 1, "unhealthy again\n");
     eventually("some nodes try the bad revision", || {
         nodes.iter().any(|node| node.is_at("unhealthy again\n"))
@@ -155,16 +158,15 @@ fn no_node_stays_on_a_revision_that_its_mail_server_did_not_confirm() {
         node.kill();
         node.start();
     }
-    wait_for_stop(&machines);
+    wait_for(&machines, "stopped");
     eventually("all nodes have reverted", || all_at(&nodes, "good 3\n"));
     push_fix(&machines, 0, "fixed\n");
     eventually("all nodes have the fix", || all_at(&nodes, "fixed\n"));
 }
 
-/// Returns the ID of the stopped change.
-fn wait_for_stop(machines: &Machines) {
-    eventually("the rollout stops", || {
-        machines.curl(0, "/subclusters/default/rollout").send().json()["stop"].is_object()
+fn wait_for(machines: &Machines, state: &str) {
+    eventually(&format!("the rollout is {state}"), || {
+        machines.curl(0, "/subclusters/default/rollout").send().json()["state"] == state
     });
 }
 

@@ -85,31 +85,22 @@ fn key_registration_revocation_and_replacement_take_effect_on_all_members() {
 }
 
 #[test]
-fn node_fetches_a_secret_without_a_quorum_and_is_audited_afterward() {
+fn secret_that_a_node_fetches_from_a_follower_is_audited() {
     let mut machines = Machines::cluster(3);
     let member = machines.follower();
     let node = Node::bootstrap(&machines, member);
     let key = create_key(machines.curl(member, "/subclusters/default/secret-keys"), None);
     machines.git(member).clone_of("default").push_file("a.key.age", encrypt(&key, "signing key"));
-    let others = [(member + 1) % 3, (member + 2) % 3];
-    others.into_iter().for_each(|number| machines.kill(number));
 
     let etc = node.0.path().join("opt/msys/ecelerity/etc");
-    let pull = || {
-        succeeds(node.eccfg(&["pull"]).output().unwrap());
-        assert_eq!(std::fs::read_to_string(etc.join("conf/a.key")).unwrap(), "signing key");
-    };
-    pull();
-    std::fs::remove_file(etc.join("conf/a.key")).unwrap();
-    std::fs::remove_dir_all(etc.join(".eccfg/conf/secrets")).unwrap();
-    pull();
+    succeeds(node.eccfg(&["pull"]).output().unwrap());
+    assert_eq!(std::fs::read_to_string(etc.join("conf/a.key")).unwrap(), "signing key");
 
     machines.kill(member);
-    machines.start(others[0]);
     machines.start(member);
     let notes = machines.all[member].root().join("var/ecconfigd/audit-notes");
     eventually("the notes are imported", || notes.metadata().unwrap().len() == 0);
-    let audit = succeeds(machines.ecconfigd(others[0], &["audit"]));
+    let audit = succeeds(machines.ecconfigd(member, &["audit"]));
     let records = Vec::from_iter(audit.lines().filter(|line| line.contains("fetched")));
     let [record] = records[..] else { panic!("{audit}") };
     assert!(record.contains("node mta1"), "{record}");

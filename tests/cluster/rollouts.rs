@@ -3,8 +3,8 @@
 use std::fs;
 
 use ecconfigd_api::{
-    AgentReport, Assignment, AssignmentKind, FailedRelease, HandledAssignment, NodeHealth,
-    NodeReport, TrafficCounts, TrafficInterval, TrafficReport, UpdateMethod,
+    AgentReport, Assignment, HandledAssignment, NodeReport, Obstacle, TrafficCounts,
+    TrafficInterval, TrafficReport,
 };
 use serde_json::{Value, json};
 
@@ -24,38 +24,48 @@ struct Node {
     traffic: Option<TrafficReport>,
 }
 
-fn assignment(
+fn request_assignment(
     machines: &Machines,
     member: usize,
     node: &str,
     report: Option<NodeReport>,
-) -> Assignment {
+) -> Option<Assignment> {
     let path = format!("/subclusters?name=default&name=global&rollouts={node}");
     let request = machines.curl(member, &path);
-    let heads = match report {
-        Some(report) => request.json("POST", json!(report)).json(),
-        None => request.send().json(),
+    let reply = match report {
+        Some(report) => request.json("POST", json!(report)),
+        None => request.send(),
     };
+    // The member has no leader.
+    if reply.status == 503 {
+        return None;
+    }
+    let heads = reply.json();
     serde_json::from_value(heads[0]["assignment"].clone()).unwrap_or_else(|_| panic!("{heads}"))
+}
+
+fn assignment(machines: &Machines, member: usize, node: &str) -> Assignment {
+    let mut assignment = None;
+    eventually("the member has an assignment", || {
+        assignment = request_assignment(machines, member, node, None);
+        assignment.is_some()
+    });
+    assignment.unwrap()
 }
 
 impl Node {
     /// Reports on its last assignment to a member, and acts on the one in the response.
     fn poll(&mut self, machines: &Machines, member: usize) {
-        let Assignment { epoch, generation, release, stable, attempt, .. } = self.assignment;
+        let Assignment { epoch, generation, release, stable, retries, bake, .. } = self.assignment;
         let has_failed = self.rejects == Some(release.own.revision);
         let current = if has_failed { stable } else { release }.id();
         let release = release.id();
+        let obstacle = has_failed.then_some(Obstacle::Rejected);
         let agent = AgentReport {
-            handled: Some(HandledAssignment { epoch, generation, release, obstacle: None }),
-            current,
-            loaded: Some(current),
-            health: NodeHealth::Healthy,
-            was_unhealthy: false,
-            failed: has_failed.then_some(FailedRelease { release, attempt, generation }),
-            has_mail_server: true,
-            is_manager: false,
-            updates: UpdateMethod::Watch,
+            handled: Some(HandledAssignment { epoch, generation, retries, release, obstacle }),
+            // Only the rollouts without a bake time are meant to advance.
+            healthy_for: bake.saturating_sub(1),
+            ..AgentReport::running(current)
         };
         let report = NodeReport {
             node: self.name.clone(),
@@ -65,7 +75,9 @@ impl Node {
             traffic: self.traffic.clone().map(Box::new),
             ..NodeReport::default()
         };
-        let next = assignment(machines, member, &self.name, Some(report));
+        let Some(next) = request_assignment(machines, member, &self.name, Some(report)) else {
+            return;
+        };
         // A member that is behind must not take the node back.
         if next.generation >= generation {
             let revision =
@@ -93,9 +105,10 @@ fn start_cluster(rollout: &str) -> (Machines, Vec<Node>, u64) {
         "rollout {{ waves = ( \"canary\" \"50%\" ) {rollout} }}\ngroup \"canary\" {{ nodes = ( \"mta0\" ) }}\n"
     );
     succeeds(machines.push(0, "global", "ecconfigd.conf", &settings));
-    let current = |member| assignment(&machines, member, "mta0", None);
-    eventually("all members use rollouts", || {
-        (0..3).all(|member| current(member).kind == AssignmentKind::Stable)
+    let newest = machines.curl(0, "/subclusters/global").send().json()["revision"].clone();
+    let current = |member| assignment(&machines, member, "mta0");
+    eventually("all members assign the settings", || {
+        (0..3).all(|member| current(member).stable.global.revision == newest)
     });
     let assignment = current(0);
     assert!((1..1 << 53).contains(&assignment.epoch), "{assignment:?}");
@@ -135,7 +148,7 @@ fn rollout_continues_after_losing_the_leader() {
     assert!(counts.windows(2).all(grows_by_at_most_one), "{counts:?}");
     machines.start(leader);
     machines.assert_same("default");
-    assert_eq!(assignment(&machines, leader, "mta0", None).epoch, epoch);
+    assert_eq!(assignment(&machines, leader, "mta0").epoch, epoch);
 }
 
 #[test]
@@ -147,9 +160,9 @@ fn failure_reported_to_a_follower_stops_the_rollout_on_all_members() {
     succeeds(machines.push(follower, "default", "default/a.conf", "# a\n"));
     nodes[0].rejects = Some(new);
     eventually("the canary is assigned the revision", || {
-        assignment(&machines, absent, "mta0", None).release.own.revision == new
+        assignment(&machines, absent, "mta0").release.own.revision == new
     });
-    let outdated = assignment(&machines, absent, "mta0", None);
+    let outdated = assignment(&machines, absent, "mta0");
     machines.kill(absent);
     eventually("the rollout stops", || {
         nodes[0].poll(&machines, follower);
@@ -184,9 +197,9 @@ fn commands_and_status_work_through_a_follower_and_survive_a_restore() {
     let stale = nodes[0].assignment.release.id();
     assert_eq!(send(json!({ "command": "abort", "release": stale })).status, 409);
     assert_eq!(send(json!({ "command": "hold", "node": "mta1" })).status, 200);
-    assert_eq!(assignment(&machines, follower, "mta1", None).kind, AssignmentKind::Held);
+    assert!(assignment(&machines, follower, "mta1").is_held);
     assert_eq!(send(json!({ "command": "abort", "release": release })).json()["state"], "stopped");
-    assert_eq!(assignment(&machines, follower, "mta0", None).release.own.revision, new - 1);
+    assert_eq!(assignment(&machines, follower, "mta0").release.own.revision, new - 1);
 
     let file = machines.all[follower].root().join("backup.tar").to_str().unwrap().to_owned();
     succeeds(machines.ecconfigd(follower, &["backup", &file]));
@@ -195,8 +208,8 @@ fn commands_and_status_work_through_a_follower_and_survive_a_restore() {
     succeeds(machines.ecconfigd(follower, &["restore", "--force-new-cluster", &file]));
     machines.start(follower);
     assert_eq!(status(&machines, follower)["reason"], "aborted by admin");
-    let restored = assignment(&machines, follower, "mta1", None);
-    assert_eq!(restored.kind, AssignmentKind::Held);
+    let restored = assignment(&machines, follower, "mta1");
+    assert!(restored.is_held);
     assert_ne!(restored.epoch, nodes[1].assignment.epoch);
 }
 
@@ -258,7 +271,7 @@ fn verdict_of_gates_and_time_series_survive_the_leader() {
 }
 
 #[test]
-fn member_without_a_leader_moves_no_node_onto_a_candidate() {
+fn member_without_a_leader_assigns_only_the_stable_release_to_new_nodes() {
     let (mut machines, mut nodes, new) = start_cluster("bake = 3600");
     succeeds(machines.push(0, "default", "default/a.conf", "# a\n"));
     eventually("the canary runs the revision", || {
@@ -270,9 +283,7 @@ fn member_without_a_leader_moves_no_node_onto_a_candidate() {
     let poll = |query: &str| {
         machines.curl(0, &format!("/subclusters?name=default&name=global&{query}")).send().status
     };
-    eventually("a canary without the revision is rejected", || poll("rollouts=mta0") == 503);
-    assert_eq!(poll("rollouts=mta1&newest=1"), 503);
-
-    poll_all(&mut nodes, &machines, &[0]);
-    assert_eq!([nodes[0].revision, nodes[1].revision], [new, new - 1]);
+    eventually("the canary is rejected", || poll("rollouts=mta0") == 503);
+    assert_eq!(poll("rollouts=mta1"), 503);
+    assert_eq!(assignment(&machines, 0, "mta0&stable").release.own.revision, new - 1);
 }

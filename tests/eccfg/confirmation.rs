@@ -29,7 +29,7 @@ impl Site {
     /// The mail server has this many seconds to become healthy.
     fn new(seconds: u8) -> Self {
         let server = Server::start();
-        let settings = format!("nodes {{ confirm = {seconds} }}\n");
+        let settings = format!("nodes {{ confirm = {seconds} }}\nrollout {{ bake = 0 }}\n");
         server.git().clone_of("global").push_file("ecconfigd.conf", settings);
         let clone = server.git().clone_of("default");
         clone.push_file("default/a.conf", "first\n");
@@ -39,6 +39,7 @@ impl Site {
         let site = Self { server, clone, machine, runs };
         assert!(site.reload().status().unwrap().success());
         site.healthy_if("! grep -q sick $runs");
+        assert!(site.pull("").status.success());
         site
     }
 
@@ -157,19 +158,21 @@ fn slow_mail_server_gets_time_to_become_healthy() {
 }
 
 #[test]
-fn already_unhealthy_mail_server_keeps_the_new_files() {
+fn already_unhealthy_mail_server_does_not_reject_the_new_files() {
     let site = Site::new(1);
     site.healthy_if("echo is down; false");
-    site.clone.push_file("default/a.conf", "fixed\n");
+    site.clone.push_file("default/a.conf", "second\n");
     let output = site.pull("");
-    assert!(output.status.success(), "{}", text(&output));
-    assert!(text(&output).contains("already unhealthy before this update"), "{}", text(&output));
-    assert_eq!(site.live(), "fixed\n");
+    assert_eq!(output.status.code(), Some(7), "{}", text(&output));
+
+    site.healthy_if("true");
+    assert!(site.pull("--auto").status.success());
+    assert_eq!(site.live(), "second\n");
 }
 
 #[test]
-fn killed_pull_is_reverted_by_the_next_command_without_a_server() {
-    let mut site = Site::new(60);
+fn killed_trial_is_reverted_by_the_next_pull_without_a_server() {
+    let mut site = Site::new(2);
     let marker = site.machine.root.join("health-checked");
     site.healthy_if(&format!("! grep -q sick $runs || {{ touch '{}'; false; }}", marker.display()));
     site.clone.push_file("default/a.conf", "sick\n");
@@ -182,7 +185,6 @@ fn killed_pull_is_reverted_by_the_next_command_without_a_server() {
     assert!(site.server.stop().success());
     let output = site.pull("--auto");
     assert_eq!(output.status.code(), Some(4), "{}", text(&output));
-    assert!(text(&output).contains("reverted an update that was interrupted"), "{}", text(&output));
     assert_eq!(site.live(), "first\n");
     site.machine.assert_no_leftovers();
 }
@@ -208,7 +210,8 @@ fn node_and_mail_server_agree_after_a_kill_at_any_step() {
             let has_exited = !pull.wait_for_changes(step);
             pull.child.kill().unwrap();
             let killed = text(&pull.child.wait_with_output().unwrap());
-            let output = site.pull("");
+            // Without a retry, the node would stop trying after three rejected releases.
+            let output = site.pull(if verdict == "healthy" { "" } else { "--retry" });
             let expected = if verdict == "healthy" { (Some(0), new) } else { (Some(9), old) };
             let found = (output.status.code(), site.live());
             assert_eq!(found, expected, "{killed}, then {}", text(&output));
@@ -250,7 +253,7 @@ fn node_and_slow_mail_server_agree_after_kills_at_random_moments() {
         pull.child.wait().unwrap();
         let is_live = site.machine.read("default/a.conf") == new;
         *outcomes.entry((*verdict, has_exited, is_live)).or_insert(0) += 1;
-        let output = site.pull("");
+        let output = site.pull("--retry");
         let expected = if *verdict == "healthy" { (Some(0), new) } else { (Some(9), old) };
         assert_eq!((output.status.code(), site.live()), expected, "{}", text(&output));
         site.machine.assert_no_leftovers();
@@ -259,13 +262,8 @@ fn node_and_slow_mail_server_agree_after_kills_at_random_moments() {
 }
 
 #[test]
-fn change_that_waits_at_boot_gets_a_trial_once_the_mail_server_has_started() {
+fn change_that_arrives_during_a_start_gets_a_trial_afterward() {
     let site = Site::new(3);
-    let _peer = HealthyPeer::of(&site.server);
-    assert!(site.pull("--auto").status.success());
-    let record = site.machine.etc(".eccfg/conf/boot-id");
-    assert!(record.exists());
-    fs::write(record, "an earlier boot").unwrap();
     site.healthy_if("! mkdir $runs.started && ! grep -q sick $runs");
     site.clone.push_file("default/a.conf", "sick\n");
 

@@ -37,7 +37,7 @@ impl Site {
     fn new() -> Self {
         let server = Server::start();
         let [default, global] = ["default", "global"].map(|name| server.git().clone_of(name));
-        let settings = "nodes { confirm = 1 }\n";
+        let settings = "nodes { confirm = 1 }\nrollout { bake = 0 }\n";
         global.push_file("ecconfigd.conf", settings);
         default.push_file("a.conf", "# good\n");
         let node = Machine::named(&server, "mta1");
@@ -92,7 +92,7 @@ fn failed_health_check_is_undone_on_all_nodes() {
         "error: revision 3 failed its health check on this node\n  {CAUSE}\n\
          note: reverted to revision 2\n\
          hint: to undo it on all nodes, run `eccfg revert-revision 3`\n\
-         hint: to try it again here, run `eccfg pull --retry`\n"
+         hint: to try it again, run `eccfg rollout retry --subcluster default`\n"
     );
     assert_eq!(String::from_utf8_lossy(&output.stderr), expected);
     assert_eq!(site.node.fails(9, "pull"), expected, "the stored failure reads the same");
@@ -170,6 +170,7 @@ fn rejected_revision_is_retried_after_the_node_is_fixed() {
     let output = site.node.fails(9, "pull");
     site.node.write_etc("environment", "");
     site.node.ok(&hinted(&output, "try it again")[0]);
+    site.node.ok("pull");
     assert_eq!(site.node.read("a.conf"), POISON);
 }
 
@@ -180,9 +181,8 @@ fn revision_that_stopped_on_the_only_node_is_retried_after_the_node_is_fixed() {
     let output = site.node.fails(9, "pull");
     site.node.fails(1, "rollout wait");
     site.node.write_etc("environment", "");
-    assert!(site.node.warns("pull").contains("the rollout of default has stopped"));
-    let refused = site.node.fails(1, &hinted(&output, "try it again")[0]);
-    site.node.ok(&hinted(&refused, "retry it")[0]);
+    assert!(site.node.warns("pull").contains("a change to default was stopped"));
+    site.node.ok(&hinted(&output, "try it again")[0]);
     site.node.ok("pull");
     assert_eq!(site.node.read("a.conf"), POISON);
 }

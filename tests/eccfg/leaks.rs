@@ -168,7 +168,7 @@ fn marker_in_a_secret_is_found_nowhere_on_the_server() {
     assert!(!pull.status.success(), "{}", text(&pull));
     assert!(desk.ok("secret show default/db.conf").contains(MARKER));
 
-    let failure = format!("configuration check failed: {CONTROL}");
+    let failure = format!("with the uncommitted edits: {CONTROL}");
     let mut paths = [file_pages("default/db.conf.age"), file_pages("default/public")].concat();
     paths.retain(|path| !path.starts_with("edit") || !path.ends_with(".age"));
     paths.extend(

@@ -8,8 +8,11 @@ const PATH: &str = "default/a.key";
 /// A server with one secret, and the node that has committed it.
 fn with_secret(plaintext: &str) -> (Server, Machine) {
     let server = Server::start();
+    server.git().clone_of("global").push_file("ecconfigd.conf", "rollout { bake = 0 }\n");
     let author = Machine::named(&server, "mta1");
     commit_secret(&author, plaintext);
+    author.ok("pull");
+    author.ok("rollout wait");
     (server, author)
 }
 
@@ -74,9 +77,9 @@ fn plaintext_is_repaired_and_cannot_be_committed() {
     node.remove("default/b.key");
     std::fs::remove_dir_all(node.etc(".eccfg/conf/secrets")).unwrap();
     assert!(node.warns("pull").contains("default/b.key"));
-    assert_eq!((node.read("default/b.key"), node.reloads()), ("first-marker\n".to_owned(), 1));
+    assert_eq!((node.read("default/b.key"), node.reloads()), ("first-marker\n".to_owned(), 2));
     node.ok("pull");
-    assert_eq!(node.reloads(), 1);
+    assert_eq!(node.reloads(), 2);
 }
 
 #[test]
@@ -87,6 +90,9 @@ fn secrets_of_earlier_and_rejected_releases_are_still_redacted() {
     assert!(!node.eccfg(&["pull"]).env("ECCFG_CHECK", "false").output().unwrap().status.success());
     for plaintext in ["third-marker\n", "fourth-marker\n", "fifth-marker\n"] {
         commit_secret(&author, plaintext);
+        node.ok("pull");
+        author.ok("pull");
+        author.ok("rollout wait");
         node.ok("pull");
     }
     for entry in std::fs::read_dir(node.etc(".eccfg/conf/secrets")).unwrap() {

@@ -126,6 +126,6 @@ fn server_with_only_the_templates_in_common_is_not_followed_automatically() {
     let (machine, _server) = change_and_restore(Server::start());
     assert!(machine.fails(1, "pull --auto").contains("`eccfg pull --allow-older`"));
     assert_eq!(machine.read("a.conf"), "new\n");
-    machine.warns("pull --allow-older");
-    assert!(!machine.has("a.conf"));
+    assert!(machine.warns("pull --allow-older").contains("only the sample configuration"));
+    assert_eq!(machine.read("a.conf"), "new\n");
 }

@@ -70,6 +70,7 @@ const PROBE: &str = r#"probe { accept = ( "in@example.com" ) reject = ( "out@exa
 fn open_relay_is_reverted_unless_the_check_is_removed() {
     let site = Site::new(PROBE);
     let _peer = HealthyPeer::of(&site.server);
+    assert!(site.eccfg(&["pull"]).output().unwrap().status.success());
     site.clone.push_file("a.conf", "250 250");
     let output = site.eccfg(&["pull"]).output().unwrap();
     let printed = text(&output);
@@ -222,16 +223,6 @@ fn later_breakage_is_reverted_by_a_new_agent_without_a_server() {
 
     site.eccfg(&["pull", "--auto"]).env("ECCFG_PROBE", "off").output().unwrap();
     assert_eq!(site.loaded(), "554 550", "ECCFG_PROBE applies without an update");
-    let file = site.node.etc(".eccfg/conf/state.json");
-    let state = fs::read_to_string(&file).unwrap();
-    let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap();
-    let state = state.replace(boot.trim(), "earlier");
-    let mut after_bake: serde_json::Value = serde_json::from_str(&state).unwrap();
-    after_bake["watched_until"]["time"] = 0.into();
-    fs::write(&file, after_bake.to_string()).unwrap();
-    site.eccfg(&["pull", "--auto"]).output().unwrap();
-    assert_eq!(site.loaded(), "554 550", "the release may have become stable during a long outage");
-    fs::write(&file, state).unwrap();
 
     let mut watch = site.eccfg(&["watch"]).spawn().unwrap();
     eventually("the node reverts", || site.loaded() == "250 550");
@@ -286,22 +277,6 @@ fn retry_on_a_new_node_and_undo_of_an_exposure_may_close_a_port() {
 }
 
 #[test]
-fn undo_may_close_a_port_that_was_opened_together_with_another_commit() {
-    let site = Site::new("probe { }");
-    let _peer = HealthyPeer::of(&site.server);
-    let listeners = listeners_command(&site);
-    let variables = [("ECCFG_LISTENERS", listeners.as_str())];
-    site.clone.push_file("a.conf", "250 550 LOCAL");
-    site.eccfg(&["pull", "--retry"]).envs(variables).output().unwrap();
-    site.clone.push_file("b.conf", "arrives with the opening, and stays");
-    assert!(site.update("250 550 SIZE", &variables).0);
-
-    let output = site.eccfg(&["revert-revision", "--yes", "5"]).envs(variables).output().unwrap();
-
-    assert_eq!(site.loaded(), "250 550 LOCAL", "{}", text(&output));
-}
-
-#[test]
 fn unrelated_undo_does_not_let_a_change_close_a_port_that_was_once_private() {
     let site = Site::new("probe { }");
     let _peer = HealthyPeer::of(&site.server);
@@ -325,36 +300,13 @@ fn unrelated_undo_does_not_let_a_change_close_a_port_that_was_once_private() {
 #[test]
 fn change_that_arrives_while_the_mail_server_is_down_is_probed_once_it_is_up() {
     for (replies, kept) in [("554 550", "250 550"), ("250 551", "250 551")] {
-        let site = Site::new(PROBE);
+        let site = Site::new(&format!("{PROBE}\nnodes {{ confirm = 1 }}\nrollout {{ bake = 0 }}"));
         let _peer = HealthyPeer::of(&site.server);
         assert!(site.eccfg(&["pull"]).output().unwrap().status.success());
-        assert!(site.update(replies, &[("ECCFG_HEALTH", "false")]).0);
-
-        let printed = text(&site.eccfg(&["pull"]).output().unwrap());
-
-        assert_eq!(site.loaded(), kept, "{printed}");
-    }
-}
-
-#[test]
-fn stable_release_gets_a_trial_if_its_probe_failed_without_it_too() {
-    for (replies, is_backend_down, kept) in [
-        ("250 551", true, "250 551"),
-        ("554 550", true, "250 550"),
-        ("554 550", false, "250 550 NOT-RELOADED"),
-    ] {
-        let site = Site::new(PROBE);
-        let _peer = HealthyPeer::of(&site.server);
-        assert!(site.eccfg(&["pull"]).output().unwrap().status.success());
-        assert!(site.update(replies, &[("ECCFG_HEALTH", "false")]).0);
-        let mut first_pull = site.eccfg(&["pull"]);
-        if is_backend_down {
-            fs::write(site.node.etc("loaded"), "451 550").unwrap();
-            first_pull.env("ECCFG_RELOAD", "true");
-        }
-        first_pull.output().unwrap();
-        assert_eq!(site.node.read("a.conf"), "250 550");
-        fs::write(site.node.etc("loaded"), "250 550 NOT-RELOADED").unwrap();
+        site.update(replies, &[("ECCFG_HEALTH", "false"), ("ECCFG_RELOAD", "false")]);
+        // A person starts the mail server.
+        fs::write(site.node.etc("loaded"), site.node.read("a.conf")).unwrap();
+        assert_eq!(site.loaded(), replies);
 
         let printed = text(&site.eccfg(&["pull"]).output().unwrap());
 

@@ -49,9 +49,31 @@ fn state(machine: &Machine) -> String {
 }
 
 #[test]
+fn failing_restart_command_rejects_only_the_release_that_needs_it() {
+    let _alone = MAIL_SERVERS.lock();
+    let server = Server::start();
+    let clone = server.git().clone_of("default");
+    clone.push_file("default/site.txt", "not the templates\n");
+    server
+        .git()
+        .clone_of("global")
+        .push_file("ecconfigd.conf", "rollout { waves = ( \"100%\" ) }\n");
+    let machine = Machine::named(&server, "mta1");
+    machine.write_etc("environment", "ECCFG_RESTART=false\n");
+    machine.ok("pull");
+    clone.push_file(ROOT, with_spool(&machine, "/new"));
+
+    let printed = machine.fails(9, "pull");
+
+    assert_eq!(printed.matches("Restarting the mail server").count(), 1, "{printed}");
+    assert_eq!(machine.reloads(), 2);
+}
+
+#[test]
 fn node_restarts_in_its_wave_and_again_when_it_leaves_the_release() {
     let _alone = MAIL_SERVERS.lock();
     let server = Server::start();
+    server.git().clone_of("default").push_file("default/site.txt", "not the templates\n");
     let machine = Machine::new(&server);
     machine.bootstrap("--node-name mta1");
     let file = machine.conf.join(ROOT);
@@ -182,7 +204,7 @@ fn options_of_other_nodes_are_not_reported() {
 }
 
 #[test]
-fn update_succeeds_even_if_the_restart_cannot_be_recorded() {
+fn node_without_reloads_updates_even_if_its_state_cannot_be_written() {
     let (_server, clone, machine) = site();
     // With reloads disabled, an update only has to record the restart.
     machine.write_etc(
@@ -194,10 +216,7 @@ fn update_succeeds_even_if_the_restart_cannot_be_recorded() {
     fs::create_dir(spare).unwrap();
     clone.push_file(ROOT, with_spool(&machine, "/new"));
     let printed = machine.warns("pull");
-    assert!(
-        printed.contains(NEEDED) && printed.contains("cannot record the pending restart"),
-        "{printed}"
-    );
+    assert!(printed.contains(NEEDED), "{printed}");
     assert_eq!(machine.node_states("nodes"), ["failed"]);
     assert!(machine.node_details().contains("state.json: Is a directory"));
 }

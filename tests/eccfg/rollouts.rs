@@ -1,4 +1,4 @@
-//! Rollouts from the command line to the nodes. The simulation in `ecconfigd_fleet` covers the decisions themselves.
+//! Rollouts from the command line to the nodes. The search in `ecconfigd_fleet` covers the decisions themselves.
 
 use std::process::{Command, Output, Stdio};
 
@@ -8,7 +8,6 @@ use crate::fixture::machine::Machine;
 use crate::fixture::{
     Clone, Options, Server, checked_json, eventually, scratch_dir, succeeds, text,
 };
-use crate::update_stages::without_timeout;
 
 /// A server with three nodes in two waves: mta1, then the others. Their mail servers reject a configuration that
 /// contains `bad`.
@@ -21,6 +20,10 @@ struct Site {
 impl Site {
     fn new(rollout: &str) -> Self {
         Self::with_settings(&format!("rollout {{ waves = ( \"canary\" ) {rollout} }}"))
+    }
+
+    fn without_waves() -> Self {
+        Self::with_settings("rollout { bake = 0 }")
     }
 
     fn with_settings(rollout: &str) -> Self {
@@ -95,8 +98,7 @@ impl Site {
     fn runbook(&self, start: &str) -> String {
         let (_, runbook) = include_str!("../../docs/rollouts.md").split_once("## Runbook").unwrap();
         let block = runbook.split_once(start).unwrap().1.split("```").nth(1).unwrap();
-        let stopped = self.server.bare("default", &["rev-parse", "boot"]);
-        block.strip_prefix("sh\n").unwrap().replace(" 14", " 3").replace("3f2a91c", &stopped[..7])
+        block.strip_prefix("sh\n").unwrap().replace(" 14", " 3")
     }
 
     /// Runs those commands on a node that has never had the stopped revision.
@@ -126,52 +128,7 @@ impl Site {
 }
 
 #[test]
-fn pull_succeeds_if_a_local_edit_blocks_only_its_fallback() {
-    let site = Site::new("bake = 600");
-    let node = &site.nodes[1];
-    node.write("a.conf", "committed\n");
-    node.ok("commit -m Mine");
-    succeeds(site.clone.git(&["pull"]));
-    site.clone.push_file("b.conf", "theirs\n");
-    node.ok("rollout promote");
-
-    let marker = node.root.join("reloading");
-    let reload = format!("touch '{0}'; while [ -e '{0}' ]; do sleep 0.1; done", marker.display());
-    let mut pull = without_timeout(node, &["pull"]).env("ECCFG_RELOAD", reload).spawn().unwrap();
-    eventually("the reload starts", || marker.exists());
-    pull.kill().unwrap();
-    pull.wait().unwrap();
-    std::fs::remove_file(marker).unwrap();
-
-    node.write("a.conf", "edited\n");
-    let output = site.pull(1);
-    assert!(output.status.success(), "{}", text(&output));
-    assert_eq!(node.read("a.conf"), "edited\n");
-    assert_eq!(node.read("b.conf"), "theirs\n");
-}
-
-#[test]
-fn failed_return_to_the_previous_release_does_not_pass_for_an_undo_later() {
-    let server = Server::start();
-    let node = Machine::named(&server, "mta1");
-    let clone = server.git().clone_of("default");
-    for content in ["# old\n", "# new\n"] {
-        clone.push_file("a.conf", content);
-        node.ok("pull");
-        node.ok("rollout wait");
-    }
-    node.write_etc("environment", "ECCFG_CHECK='! grep -q old $ECCFG_TREE/a.conf'\n");
-    clone.push_file("a.conf", "# old\n");
-    node.fails(9, "pull");
-    node.fails(1, "rollout wait");
-    clone.push_file("job.conf", "# job\n");
-    succeeds(clone.git(&["rm", "job.conf"]));
-    clone.push_file("a.conf", "# old\n");
-    node.fails(1, "rollout wait");
-}
-
-#[test]
-fn stop_of_own_and_global_changes_survives_a_rename_and_ends_by_its_own_id() {
+fn stop_of_own_and_global_changes_ends_with_a_retry_in_global() {
     let site = Site::new("bake = 600");
     let global = site.server.git().clone_of("global");
     succeeds(site.clone.git(&["pull"]));
@@ -180,11 +137,6 @@ fn stop_of_own_and_global_changes_survives_a_rename_and_ends_by_its_own_id() {
     site.nodes[1].ok("rollout abort");
     let status = site.status();
     assert!(status.contains("revert-revision --stop"), "{status}");
-
-    succeeds(site.clone.git(&["mv", "new.conf", "renamed.conf"]));
-    site.clone.commit("Rename");
-    succeeds(site.clone.git(&["push"]));
-    assert!(site.status().contains("commit --retry"), "{}", site.status());
 
     global.write("shared.conf", "# fixed\n");
     global.commit("Fix");
@@ -213,7 +165,9 @@ fn change_to_both_repositories_passes_its_waves() {
     assert!(site.nodes[0].ok("rollout --subcluster global").contains("\ndefault "));
     let (code, shown) = site.nodes[0].interact("rollout wait --timeout 1", &[]);
     assert!(
-        code == Some(1) && shown.contains("wave 1 of 2: waiting") && shown.contains("timed out"),
+        code == Some(1)
+            && shown.contains("wave 1 of 2: loaded on 0 of 3 nodes")
+            && shown.contains("timed out"),
         "{shown}"
     );
     assert!(site.nodes[0].fails(1, "rollout promote 2").contains("would apply to revision 3"));
@@ -315,7 +269,7 @@ fn stopped_change_can_be_fixed() {
     let site = Site::new("bake = 0");
     site.stop();
     let node = &site.nodes[1];
-    assert!(node.fails(1, "pull --now").contains("run `eccfg checkout default`"));
+    assert!(node.warns("pull --now").contains("was stopped"));
     assert_eq!(site.files(), ["first"; 3]);
 
     let home = scratch_dir();
@@ -393,31 +347,21 @@ fn aborted_change_can_be_retried() {
     let site = Site::new("bake = 0");
     site.nodes[2].commit_file("a.conf", "second\n");
     site.pull(0);
-    assert!(site.nodes[1].ok("rollout pause 3").contains("is paused in wave 1 of 2"));
+    assert!(site.nodes[1].ok("rollout pause 3").contains("is paused in wave 2 of 2"));
     assert!(site.nodes[1].ok("rollout abort").contains("aborted by admin"));
     site.pull_all();
     assert_eq!(site.files(), ["first"; 3], "the committing node reverts too");
-
-    let retried = text(&site.nodes[1].run("rollout retry"));
-    assert!(retried.contains("is paused") && retried.contains("eccfg rollout resume"), "{retried}");
-    site.pull_all();
-    assert_eq!(site.files(), ["first"; 3], "the pause outlasts the stop");
-    site.nodes[1].ok("rollout resume");
-    site.nodes[1].ok("rollout abort");
 
     assert!(site.follow_runbook("**Retry**").contains("r3 | admin | Change a.conf"));
     assert_eq!(site.files(), ["second"; 3]);
 }
 
 #[test]
-fn without_waves_a_change_that_fails_on_most_nodes_stops_until_it_is_retried_by_name() {
-    let site = Site::with_settings("");
+fn without_waves_a_change_that_fails_on_most_nodes_stops_until_it_is_retried() {
+    let site = Site::without_waves();
     site.clone.push_file("a.conf", "bad\n");
     site.pull(0);
-    assert!(site.status().starts_with("Revision 3 is available to all nodes"));
-    let undo = "revert-revision --subcluster default HEAD";
-    assert!(site.nodes[2].fails(1, "rollout abort").contains(undo));
-    assert!(text(&site.nodes[2].run(&format!("{undo} --dry-run"))).contains("\n-bad\n"));
+    assert!(site.status().starts_with("Rollout of revision 3 is going to all nodes at once."));
     site.pull(1);
     eventually("the rollout stops", || site.status().contains("stopped"));
 
@@ -436,7 +380,7 @@ fn without_waves_a_change_that_fails_on_most_nodes_stops_until_it_is_retried_by_
 
 #[test]
 fn without_waves_the_committing_node_tries_its_commit_and_counts_toward_the_stop() {
-    let site = Site::with_settings("");
+    let site = Site::without_waves();
     site.nodes[0].write("a.conf", "bad\n");
     site.nodes[0].ok("commit -m Bad");
     assert!(!site.pull(0).status.success());
@@ -447,7 +391,7 @@ fn without_waves_the_committing_node_tries_its_commit_and_counts_toward_the_stop
 
 #[test]
 fn change_to_the_settings_causes_no_reload() {
-    let site = Site::with_settings("");
+    let site = Site::without_waves();
     let reloads = site.nodes[0].conf.with_file_name("reloads");
     let pull = || {
         let reload = format!(
@@ -485,21 +429,9 @@ fn freeze_holds_back_everything_but_an_undo_and_now() {
     site.nodes[1].ok("rollout promote");
     site.pull_all();
     assert_eq!(site.files(), ["urgent"; 3]);
-    assert!(site.nodes[0].ok("rollback --yes 2").contains("skips the waves"));
+    site.nodes[0].ok("rollback --yes 2");
     site.pull_all();
     assert_eq!(site.files(), ["first"; 3]);
-    assert!(site.nodes[0].ok("rollback --yes 3").contains("Rollouts of default are frozen."));
-    assert_eq!(
-        site.files(),
-        ["first"; 3],
-        "the node that rolls back must not load a frozen release"
-    );
-    assert!(
-        site.nodes[1].ok("rollback --yes --now 4").contains("Committed revision 7."),
-        "this node lacks revision 6"
-    );
-    site.pull(2);
-    assert_eq!(site.files()[2], "urgent");
 }
 
 /// Settings without waves, and with a daily window of an hour that opens at this time.
@@ -560,7 +492,7 @@ fn leader_starts_the_rollout_when_the_window_opens() {
 
 #[test]
 fn wait_without_waves_reports_what_the_nodes_run() {
-    let site = Site::with_settings("");
+    let site = Site::without_waves();
     site.nodes[1].ok("nodes hold mta3");
     site.nodes[1].write("a.conf", "second\n");
     let printed = succeeds(site.run_while_pulling("commit --wait -m Second"));
@@ -571,12 +503,13 @@ fn wait_without_waves_reports_what_the_nodes_run() {
     site.clone.git(&["pull"]);
     site.clone.push_file("a.conf", "bad\n");
     site.pull(0);
+    site.nodes[1].ok("pull");
     assert!(site.nodes[1].fails(1, "rollout wait").contains("failed on 1 of 2 nodes\n  mta1\n"));
 }
 
 #[test]
 fn commit_with_wait_reloads_this_node_and_fails_on_a_conflict_elsewhere() {
-    let site = Site::with_settings("");
+    let site = Site::without_waves();
     site.nodes[0].write("a.conf", "local edit\n");
     site.nodes[1].write("a.conf", "second\n");
     let loaded = site.nodes[1].conf.with_file_name("loaded");
@@ -584,7 +517,7 @@ fn commit_with_wait_reloads_this_node_and_fails_on_a_conflict_elsewhere() {
         format!("cp '{}' '{}'", site.nodes[1].conf.join("a.conf").display(), loaded.display());
     let mut commit = site.nodes[1].eccfg(&["commit", "--wait", "--timeout", "0", "-m", "Second"]);
     let printed = text(&commit.env("ECCFG_RELOAD", reload).output().unwrap());
-    assert!(printed.contains("timed out waiting for 2 of 3 nodes"), "{printed}");
+    assert!(printed.contains("waiting for mta1, mta3 to load the release"), "{printed}");
     assert_eq!(std::fs::read_to_string(loaded).unwrap(), "second\n");
     site.pull(0);
     let printed = site.nodes[1].fails(1, "commit --wait --timeout 10 -m Again");
@@ -632,13 +565,15 @@ fn new_node_starts_with_the_stable_revision() {
 
 #[test]
 fn node_that_follows_a_restored_history_still_waits_for_its_wave() {
-    let site = Site::with_settings("");
+    let site = Site::without_waves();
     site.clone.push_file("a.conf", "lost\n");
     site.pull_all();
     site.clone.git(&["reset", "--hard", "HEAD~"]);
     site.server.bare("default", &["update-ref", "refs/heads/boot", &site.clone.rev("HEAD")]);
     site.server.signal(nix::sys::signal::Signal::SIGHUP);
-    eventually("the server is back at revision 2", || site.status().starts_with("Revision 2 "));
+    eventually("the server is back at revision 2", || {
+        site.status().starts_with("Rollout of revision 2 ")
+    });
     site.server.git().clone_of("global").push_file("ecconfigd.conf", "rollout { freeze = yes }\n");
     site.clone.push_file("a.conf", "second\n");
     site.clone.push_file("a.conf", "third\n");
@@ -683,24 +618,6 @@ fn an_error_in_the_settings_does_not_end_a_freeze() {
 }
 
 #[test]
-fn canary_that_commits_the_settings_still_passes_its_wave() {
-    let site = Site::new("bake = 1");
-    site.clone.push_file("a.conf", "second\n");
-    eventually("the canary has the release", || {
-        site.pull(0);
-        site.files()[0] == "second"
-    });
-    let canary = &site.nodes[0];
-    let settings = canary.read("global/ecconfigd.conf");
-    canary.write("global/ecconfigd.conf", format!("{settings}# reviewed\n"));
-    succeeds(canary.run("commit -m Review"));
-    eventually("all nodes have the release", || {
-        site.pull_all();
-        site.files() == ["second"; 3]
-    });
-}
-
-#[test]
 fn stop_whose_lines_a_job_keeps_changing_can_be_ended_as_the_error_says() {
     let site = Site::new("bake = 600");
     let node = &site.nodes[1];
@@ -724,7 +641,7 @@ fn waits_follow_a_change_to_global_that_stops_in_another_subcluster() {
     let server = Server::start();
     let node = Machine::of(&server);
     node.ok("subcluster create west");
-    let settings = "rollout \"west\" { waves = ( \"50%\" ) freeze = yes }\n";
+    let settings = "rollout { bake = 0 }\nrollout \"west\" { waves = ( \"50%\" ) freeze = yes }\n";
     node.commit_file("global/ecconfigd.conf", settings);
     server.git().clone_of("global").push_file("shared.txt", "bad\n");
     node.ok("pull");
@@ -746,8 +663,11 @@ fn author_of_a_joint_change_learns_where_it_waits() {
     node.write("own.txt", "urgent\n");
     node.write("global/shared.txt", "urgent\n");
     let printed = node.warns("commit --quiet --add-all --now -m Urgent");
-    assert!(printed.contains("warning: --now does not apply in west"), "{printed}");
-    assert!(printed.contains("The change to global will reach west later."), "{printed}");
+    assert!(
+        printed.contains("warning: this urgent change cannot overtake revision 2 of west"),
+        "{printed}"
+    );
+    assert!(printed.contains("Rollouts of west are frozen."), "{printed}");
 }
 
 /// Stops a change to `west` and `global`, and deletes `west`.

@@ -108,7 +108,7 @@ fn commands_report_what_they_changed() {
         ("ls", "/0", json!("default/")),
         ("nodes keys", "/0/node", json!("mta1")),
         ("subcluster clusters", "/2/name", json!("west")),
-        ("rollout", "/state", json!("none")),
+        ("rollout", "/revision", json!(4)),
     ] {
         let report = eccfg(&machine, 0, line);
         assert_eq!(report.pointer(pointer), Some(&value), "{line}: {report}");

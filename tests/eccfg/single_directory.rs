@@ -116,7 +116,7 @@ fn pull_killed_at_any_step_leaves_one_revision_and_loses_no_edit() {
             pull.child.wait().unwrap();
             assert!([&old, &new].contains(&&content(&machine)), "{new}");
             machine.write("site/mta/late", &new);
-            let output = machine.run("pull");
+            let output = machine.run("pull --retry");
             assert_eq!(output.status.code(), Some(code), "{new}: {}", text(&output));
             assert_eq!(machine.read("site/mta/late"), new);
             assert_eq!(content(&machine), if code == 0 { new } else { old });

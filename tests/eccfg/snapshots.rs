@@ -108,7 +108,11 @@ fn pull_conflicts_and_failures() {
     let reloads = machine.reloads();
     machine.write_etc(".eccfg/conf/state.json", "");
     transcript.run(&["pull", "pull"]);
-    assert_eq!(machine.reloads(), reloads + 1, "the damaged state may have had a reload pending");
+    assert_eq!(
+        machine.reloads(),
+        reloads + 1,
+        "with a damaged state, the node has to load its files again"
+    );
     assert!(server.stop().success());
     transcript.run(&["pull"]);
     insta::assert_snapshot!("failures", transcript.take());
@@ -175,7 +179,7 @@ fn common_errors() {
         "subcluster delete west",
     ]);
     transcript.run(&["subcluster delete --yes default", "approve typo", "nodes remove mta9"]);
-    transcript.run(&["rollout pause", "put running --running-command false", "join scmgr"]);
+    transcript.run(&["rollout resume", "put running --running-command false", "join scmgr"]);
     transcript.run(&["subcluster conflict default", "pull"]);
     insta::assert_snapshot!("server_errors", transcript.take());
 }

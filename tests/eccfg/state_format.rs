@@ -10,7 +10,10 @@ const STATE: &str = ".eccfg/conf/state.json";
 /// A node with a changed and a new file, whose state has this format.
 fn node_with_edits(server: &Server, format: u32) -> Machine {
     server.git().clone_of("default").push_file("a.conf", "# one\n\n\n\n# two\n");
-    let machine = Machine::named(server, "mta1");
+    // No rollout waits for this node, so each change is stable, and the bootstrap gets it.
+    let machine = Machine::new(server);
+    machine.write_etc("cluster.boot", "cluster_name=default\nnode_name=mta1\nautoupdate=false\n");
+    machine.bootstrap("");
     machine.write("a.conf", "# mine\n\n\n\n# two\n");
     machine.write("new.conf", "# new\n");
     machine.write_etc(STATE, &format!(r#"{{"format": {format}, "memory": "other"}}"#));
@@ -24,7 +27,7 @@ fn hint_sets_the_node_up_again_with_its_local_edits() {
         let machine = node_with_edits(&server, format);
         server.git().clone_of("default").push_file("a.conf", "# one\n\n\n\n# theirs\n");
         let state = fs::read(machine.etc(STATE)).unwrap();
-        for command in ["pull", "pull --auto", "status", "commit -m Edit"] {
+        for command in ["pull", "status", "commit -m Edit"] {
             let printed = machine.fails(1, command);
             assert!(printed.contains(expected), "{command}: {printed}");
             assert!(printed.contains("run `eccfg bootstrap`"), "{command}: {printed}");
@@ -34,7 +37,7 @@ fn hint_sets_the_node_up_again_with_its_local_edits() {
         machine.ok("bootstrap");
         assert_eq!(machine.read("a.conf"), "# mine\n\n\n\n# theirs\n");
         assert_eq!(machine.ok("status"), "M    a.conf\n?    new.conf\n");
-        machine.ok("pull --auto");
+        machine.ok("pull");
         assert_eq!(machine.reloads(), 1);
     }
 }

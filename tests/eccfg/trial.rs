@@ -16,7 +16,6 @@ fn interrupted_live_check_is_reverted_without_a_server() {
     for path in ["default/common.conf", "default/new.conf"] {
         let mut server = Server::start_without_validation();
         let machine = Machine::of(&server);
-        machine.ok("pull");
         let before = machine.has(path).then(|| machine.read(path));
         machine.write("mine", "mine\n");
         check_with(&machine, edit, LIVE);
@@ -74,7 +73,8 @@ fn kill_at_each_step(paths: &[&str]) {
             // An editor replaces a file in whichever tree is live.
             fs::write(machine.root.join("late"), &new).unwrap();
             fs::rename(machine.root.join("late"), machine.conf.join("default/late")).unwrap();
-            let output = machine.run("pull");
+            // Without a retry, the node would stop trying after three rejected releases.
+            let output = machine.run("pull --retry");
             let (code, expected) = if verdict == "fine" { (0, &new) } else { (9, &old) };
             assert_eq!(output.status.code(), Some(code), "{new}: {killed}, then {}", text(&output));
             assert_eq!(content(&machine, paths), *expected, "{new}");

@@ -135,7 +135,7 @@ class Server:
 def report_body(node, own, shared, agent=(), **extra):
     """The report of a healthy node. It updates manually, so no rollout waits for it."""
     release = {"own": own, "global": shared}
-    agent = {"current": release, "loaded": release, "health": "healthy", "has_mail_server": True, "updates": "manual",
+    agent = {"checked_out": release, "loaded": release, "health": "healthy", "has_mail_server": True, "updates": "manual",
              **dict(agent)}
     return json.dumps({"node": node, "subcluster": "default", "instance": 0, "version": "1.0.0", "agent": agent, **extra})
 

@@ -35,7 +35,8 @@ class Story(TestCase):
         nodes = {row["node"]: row for row in demo.get("/nodes")}
         self.assertEqual(len(nodes), 12)
         self.assertEqual([nodes[name]["state"] for name in ("mta01", "mta04")], ["failed", "drift"])
-        self.assertEqual({row["revision"] for row in nodes.values() if row["subcluster"] == "default"}, {3})
+        # A node reports its failure before it reverts, so that the rollout stops sooner.
+        until("mta01 reverts", lambda: {row["revision"] for row in demo.get("/nodes") if row["subcluster"] == "default"} == {3})
         until("eu rolls out", lambda: demo.rollout_state("eu") == "running")
         [command] = re.findall("(?m)^ +(.* rollout)$", demo.output)
         self.assertIn("Address already in use", run("sh", "-c", command, code=None))

@@ -100,9 +100,8 @@ class Overview(TestCase):
         until("the webhook fails", lambda: "1 notification receiver is failing" in browser.open("/").text)
         for number, text in enumerate(HOSTILE):
             rejected = server.commit("default", {"a": text}, text, f"a{text}z")
-            failed = {"release": {"own": rejected, "global": commit}, "attempt": 0, "generation": 0}
-            agent = {"current": {"own": commit, "global": commit}, "failed": failed, "health": "healthy",
-                     "has_mail_server": True, "updates": "watch"}
+            handled = {"epoch": 0, "generation": 0, "release": {"own": rejected, "global": commit}, "obstacle": "rejected"}
+            agent = {"checked_out": {"own": commit, "global": commit}, "handled": handled, "updates": "watch"}
             server.report(f"mta{number}", commit, agent=agent, error=text)
             server.report("drifted", rejected, edited=text)
             self.assertIn(text, browser.open("/").text)

@@ -22,9 +22,16 @@ fn is_empty(table: &Value) -> bool {
 
 /// The state as the running server has it, with what the API shows of the repositories and the audit log.
 fn everything(server: &Server) -> Value {
+    server.wait_for_planner();
     let client = HostClient::Server { layout: Layout::new(&server.root), address: server.address };
     let mut all = json!(client.state().unwrap());
     all.as_object_mut().unwrap().retain(|table, _| !NOT_RESTORED.contains(&table.as_str()));
+    // A restore starts a new epoch, which the planner stores.
+    for overrides in all["overrides"].as_object_mut().unwrap().values_mut() {
+        if let Some(rollout) = overrides.get_mut("rollout").and_then(Value::as_object_mut) {
+            rollout.retain(|field, _| !["epoch", "serial", "generation"].contains(&field.as_str()));
+        }
+    }
     for path in ["/audit", "/subclusters/default", "/subclusters/global", "/subclusters/west"] {
         all[path] = server.curl(path).send().json();
     }

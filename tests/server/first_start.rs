@@ -117,6 +117,7 @@ fn second_server_reports_the_lock_holder_and_changes_nothing() {
     let mut server = first_start();
     assert!(server.stop().success());
     let server = server.start_again(Options::default());
+    server.wait_for_planner();
     let before = snapshot(&server.root);
     let mut second = start(&server.root);
     assert_eq!(second.0.wait().unwrap().code(), Some(75));

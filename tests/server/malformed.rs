@@ -513,6 +513,7 @@ fn head(server: &Server) -> String {
 
 /// Everything that a rejected push could change: refs, objects, quarantines and spool files.
 fn state(server: &Server) -> Vec<String> {
+    server.wait_for_planner();
     let mut found = Vec::new();
     let mut dirs = vec![server.state("repo/default"), server.state("tmp")];
     while let Some(dir) = dirs.pop() {

@@ -1,7 +1,5 @@
 //! Rollouts over HTTP and plain git: assignments, commands, and the notices after a push.
 
-use std::time::{Duration, Instant};
-
 use serde_json::{Value, json};
 
 use crate::fixture::secrets::{create_key, encrypt};
@@ -24,7 +22,7 @@ fn push(clone: &Clone, path: &str, content: &str, options: &[&str]) -> String {
 }
 
 fn assignment(server: &Server, node: &str) -> Value {
-    let heads = server.curl(&format!("{POLL}&rollouts={node}&newest=1&consistent")).send().json();
+    let heads = server.curl(&format!("{POLL}&rollouts={node}&consistent")).send().json();
     let assignment = heads[0]["assignment"].clone();
     assert_eq!(heads[0]["commit"], assignment["release"]["own"]["commit"]);
     assert_eq!(heads[1]["commit"], assignment["release"]["global"]["commit"]);
@@ -36,20 +34,27 @@ fn id(release: &Value) -> Value {
     json!({ "own": release["own"]["commit"], "global": release["global"]["commit"] })
 }
 
-/// Reports that a node runs the stable release, and possibly that another one has failed.
-fn report(server: &Server, node: &str, failed: Option<&Value>) {
-    report_of(server, node, "stable", failed).send(server);
+/// Reports that a node runs the stable release.
+fn report(server: &Server, node: &str) {
+    report_of(server, node, "stable").send(server);
 }
 
-/// A node's report. `runs` is the path of its current release within its assignment.
-fn report_of(server: &Server, node: &str, runs: &str, failed: Option<&Value>) -> Report {
+/// Reports that a node has rejected the release that it is assigned.
+fn reject(server: &Server, node: &str) {
+    report_of(server, node, "stable").with("agent.handled.obstacle", "rejected").send(server);
+}
+
+/// The report of a node that has been healthy for the bake time. `runs` names a release in its assignment.
+fn report_of(server: &Server, node: &str, runs: &str) -> Report {
     let assigned = assignment(server, node);
-    let current = id(assigned.pointer(&format!("/{runs}")).unwrap());
-    let generation = &assigned["generation"];
+    let current = id(&assigned[runs]);
+    let handled = json!({
+        "epoch": assigned["epoch"], "generation": assigned["generation"],
+        "retries": assigned["retries"].as_u64().unwrap_or(0), "release": id(&assigned["release"]),
+    });
     let agent = json!({
-        "handled": { "epoch": assigned["epoch"], "generation": generation, "release": id(&assigned["release"]) },
-        "failed": failed.map(|release| json!({ "release": id(release), "attempt": 0, "generation": generation })),
-        "current": current, "loaded": current, "health": "healthy", "has_mail_server": true, "updates": "watch",
+        "handled": handled, "checked_out": current, "loaded": current, "health": "healthy",
+        "healthy_for": assigned["bake"], "stable_works": true, "has_mail_server": true, "updates": "watch",
     });
     Report::of(node).with("agent", agent)
 }
@@ -66,7 +71,7 @@ fn start() -> Server {
     let printed = push(&server.git().clone_of("global"), "ecconfigd.conf", settings, &[]);
     assert!(!printed.contains("Rollout:"), "{printed}");
     eventually("rollouts are enabled", || status(&server)["state"] == "complete");
-    ["mta1", "mta2"].into_iter().for_each(|node| report(&server, node, None));
+    ["mta1", "mta2"].into_iter().for_each(|node| report(&server, node));
     server
 }
 
@@ -80,11 +85,11 @@ fn subversion_gets_no_revision_that_is_rolling_out_or_stopped() {
         ("default", false, false),
     ] {
         let mut server = if has_waves { start() } else { Server::start() };
-        report(&server, "mta1", None);
+        report(&server, "mta1");
         let stable = server.revision(name);
         push(&server.git().clone_of(name), "a.conf", "a\n", &[]);
         if is_stopped {
-            report(&server, "mta1", Some(&assignment(&server, "mta1")["release"]));
+            reject(&server, "mta1");
             eventually("the rollout stops", || status(&server)["state"] == "stopped");
         }
         server.stop();
@@ -119,9 +124,9 @@ fn subversion_gets_nothing_while_subclusters_differ_in_global() {
     server.curl("/subclusters/west").method("PUT");
     let global = server.git().clone_of("global");
     global.push_file("ecconfigd.conf", "rollout \"west\" { freeze = yes }\n");
-    report(&server, "mta1", None);
+    report(&server, "mta1");
     global.push_file("a.conf", "a\n");
-    report_of(&server, "mta1", "release", None).send(&server);
+    report_of(&server, "mta1", "release").send(&server);
     eventually("default completes", || {
         assignment(&server, "mta1")["stable"]["global"]["revision"] == 3
     });
@@ -145,72 +150,80 @@ fn push_tells_its_author_how_the_change_reaches_the_nodes() {
     assert_eq!(assignment(&server, "mta1")["release"], first);
     assert_eq!(assignment(&server, "mta2")["release"]["own"]["revision"], 1);
     assert_eq!(command("pause", &first).json()["state"], "paused");
-    expect(
-        push(&clone, "a.conf", "b\n", &[]),
-        &["is paused by admin", "also rolls out revision 2"],
-    );
+    expect(push(&clone, "a.conf", "b\n", &[]), &["is paused by admin", "it follows revision 2"]);
 
     let changed = command("promote", &first);
     assert_eq!(changed.status, 409);
     expect(String::from_utf8(changed.body).unwrap(), &[r#""code":"rollout-changed""#]);
-    assert_eq!(command("resume", &status(&server)["release"]).json()["state"], "running");
-    let aborted = command("abort", &status(&server)["release"]).json();
+    let resumed = command("resume", &first).json();
+    assert_eq!((&resumed["state"], &resumed["revision"]), (&json!("running"), &json!(3)));
+    let aborted = command("abort", &resumed["release"]).json();
     assert_eq!(aborted["state"], "stopped");
     let printed = push(&clone, "b.conf", "b\n", &["-o", "now"]);
     expect(printed, &["is held back", "aborted by admin", "eccfg rollout retry"]);
-    assert_eq!(assignment(&server, "mta1")["is_stopped"], true);
-    assert!(assignment(&server, "mta1")["newest"].is_null());
+    let withdrawn = &assignment(&server, "mta1")["withdrawn"]["own"];
+    assert_eq!(*withdrawn, json!([{ "first": 2, "last": u32::MAX }]));
     let printed = push(&clone, "a.conf", "c\n", &["-o", "retry"]);
     expect(printed, &["in waves", "this also rolls out revision 4"]);
     assert_eq!(assignment(&server, "mta2")["release"]["own"]["revision"], 1);
-    push(&clone, "c.conf", "c\n", &["-o", "now"]);
+    let printed = push(&clone, "c.conf", "c\n", &["-o", "now"]);
+    expect(printed, &["this urgent change cannot overtake revision 5", "eccfg rollout promote"]);
     assert_eq!(assignment(&server, "mta2")["release"]["own"]["revision"], 1);
     assert_eq!(command("promote", &status(&server)["release"]).status, 200);
     assert_eq!(assignment(&server, "mta2")["release"]["own"]["revision"], 6);
 
-    push(&clone, "a.conf", "unconfirmed\n", &[]);
+    let printed = push(&clone, "a.conf", "unconfirmed\n", &[]);
+    expect(printed, &["waits for the rollout of revision 6"]);
     let printed = push(&clone, "a.conf", "c\n", &[]);
     assert!(!printed.contains("Rollout:"), "all nodes have these files: {printed}");
     for node in ["mta1", "mta2"] {
-        report_of(&server, node, "release", None).send(&server);
+        report_of(&server, node, "release").send(&server);
     }
     eventually("the release is stable", || status(&server)["state"] == "complete");
     push(&clone, "a.conf", "d\n", &[]);
-    expect(push(&clone, "a.conf", "c\n", &[]), &["skips the waves"]);
+    assert!(!push(&clone, "a.conf", "c\n", &[]).contains("Rollout:"));
     let history = server.curl(&format!("{ROLLOUT}/history")).send().text();
-    assert_eq!(checked_json("eccfg rollout history", &history)[0]["outcome"], "undo");
+    assert_eq!(checked_json("eccfg rollout history", &history)[0]["outcome"], "undone");
 
     push(&clone, "a.conf", "e\n", &[]);
     push(&clone, "b.conf", "e\n", &[]);
-    let printed = push(&clone, "a.conf", "c\n", &[]);
-    assert!(!printed.contains("rolls out revision 11"), "the push has undone it: {printed}");
+    push(&clone, "a.conf", "c\n", &[]);
+    let printed = push(&clone, "c.conf", "e\n", &[]);
+    assert!(!printed.contains("rolls out revision 11"), "a push has reverted it: {printed}");
     expect(printed, &["also rolls out revision 12"]);
 }
 
 #[test]
-fn stop_reaches_idle_nodes_after_those_that_must_revert() {
+fn author_learns_of_a_file_that_the_first_wave_does_not_read() {
+    let server = start();
+    let clone = server.git().clone_of("default");
+    clone.write("mta1/own.conf", "#\n");
+    let printed = push(&clone, "mta2/own.conf", "#\n", &[]);
+    assert!(
+        printed.contains("no node in the first wave of default reads mta2/own.conf"),
+        "{printed}"
+    );
+    assert!(!printed.contains("reads mta1/own.conf"), "{printed}");
+}
+
+#[test]
+fn node_joins_the_wave_with_a_post_and_a_stop_ends_its_long_poll() {
     let server = start();
     push(&server.git().clone_of("default"), "a.conf", "a\n", &[]);
+    let join = || server.curl_as("ecuser", &format!("{POLL}&rollouts=mta2&join"));
+    assert_eq!(join().send().json()[0]["revision"], 1);
+    assert_eq!(join().method("POST").json()[0]["revision"], 2);
+    assert_eq!(
+        server.curl(&format!("{POLL}&rollouts=mta2&stable")).send().json()[0]["revision"],
+        1
+    );
+
+    let report = report_of(&server, "mta2", "release");
+    let query = "?name=default&name=global&rollouts=mta2";
+    let mut poll = LongPoll::with_report(&server, query, Some(report));
     let abort = json!({ "command": "abort", "release": id(&status(&server)["release"]) });
-    // mta3 has run `eccfg pull --now`.
-    let nodes = [("mta2", "stable"), ("mta1", "release"), ("mta3", "newest")];
-    let polls = nodes.map(|(node, runs)| {
-        let report = report_of(&server, node, runs, None);
-        LongPoll::with_report(
-            &server,
-            &format!("?name=default&name=global&rollouts={node}"),
-            Some(report),
-        )
-    });
-    let started = Instant::now();
     assert_eq!(server.curl(ROLLOUT).json("POST", abort).status, 200);
-    for mut poll in polls {
-        assert!(poll.response().json()[0]["assignment"]["reverted_at"].is_u64());
-    }
-    assert!(started.elapsed() >= Duration::from_millis(500));
-    let log = server.log();
-    let was_delayed = |node| log.contains(&format!("delaying the order to revert for {node:?}"));
-    assert_eq!(nodes.map(|(node, _)| was_delayed(node)), [true, false, false], "{log}");
+    assert_eq!(poll.response().json()[0]["revision"], 1);
 }
 
 #[test]
@@ -218,6 +231,8 @@ fn token_cannot_abort_a_shared_rollout_or_read_why_it_stopped_elsewhere() {
     let server = start();
     server.curl("/subclusters/west").method("PUT").json();
     let wanted = json!({ "name": "ci", "subclusters": ["west"] });
+    // Without a node, `west` would complete its rollouts at once.
+    report_of(&server, "west1", "stable").with("subcluster", "west").send(&server);
     let created = server.curl("/tokens").json("POST", wanted).json();
     let token = created["token"].as_str().unwrap();
     let west = server.git().at(format!("https://ci:{token}@{}/config", server.address));
@@ -229,7 +244,7 @@ fn token_cannot_abort_a_shared_rollout_or_read_why_it_stopped_elsewhere() {
     let abort = json!({ "command": "abort", "release": id(&rollout().send().json()["release"]) });
     assert_eq!(rollout().json("POST", abort).status, 403);
 
-    report(&server, "mta1", Some(&assignment(&server, "mta1")["release"]));
+    reject(&server, "mta1");
     eventually("the rollout stops", || status(&server)["state"] == "stopped");
     let printed = push(&west.clone_of("west"), "a.conf", "a\n", &[]);
     assert!(printed.contains("(mta1: failed in subcluster default)"), "{printed}");
@@ -250,7 +265,7 @@ fn node_that_rejects_a_global_revision_is_failed_in_its_own_subcluster() {
     let global = server.git().clone_of("global");
     assert!(push(&global, "a.conf", "a\n", &[]).contains("will roll out in waves"));
     let candidate = assignment(&server, "mta1")["release"].clone();
-    report(&server, "mta1", Some(&candidate));
+    reject(&server, "mta1");
     eventually("the rollout stops", || status(&server)["state"] == "stopped");
     let nodes = server.curl("/nodes").send().json();
     let states: Vec<&Value> = nodes.as_array().unwrap().iter().map(|node| &node["state"]).collect();
@@ -310,25 +325,12 @@ fn undeleted_subcluster_keeps_its_stop_and_holds() {
     west.push_file("a.conf", "a\n");
     abort();
     let before = ["held", "other"].map(assigned);
-    assert_eq!(before[0]["kind"], "held");
+    assert_eq!(before[0]["is_held"], true);
     assert_eq!(before[1]["release"]["own"]["revision"], 1);
     send("west", "DELETE");
     send("west/undelete", "PUT");
     assert_eq!(["held", "other"].map(assigned), before);
     assert_eq!(state()["state"], "stopped");
-
-    // The stop of a change to `global` ends while the subcluster is deleted.
-    command(json!({ "command": "retry", "release": id(&state()["release"]) }));
-    global.push_file("b.conf", "b\n");
-    report(&server, "mta1", Some(&status(&server)["release"]));
-    eventually("the change to global stops", || state()["state"] == "stopped");
-    send("west", "DELETE");
-    succeeds(global.git(&["rm", "b.conf"]));
-    global.push_file("ecconfigd.conf", "\n");
-    eventually("the stop has ended", || status(&server)["state"] != "stopped");
-    send("west/undelete", "PUT");
-    assert_eq!(state()["state"], "paused");
-    assert_eq!(assigned("other")["release"]["own"]["revision"], 1);
 }
 
 #[test]

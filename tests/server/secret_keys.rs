@@ -10,7 +10,7 @@ use serde_json::json;
 use crate::fixture::secrets::{
     create_key, encrypt, files_containing, private_key, read_secret, request_secret,
 };
-use crate::fixture::{Clone, Git, Options, Reply, Report, Server, fails, succeeds};
+use crate::fixture::{Clone, Git, Options, Reply, Server, fails, succeeds};
 
 const KEYS: &str = "/subclusters/default/secret-keys";
 const SECRETS: &str = "/subclusters/default/secrets";
@@ -341,18 +341,14 @@ fn old_key_is_erased_once_nothing_needs_it() {
     assert_problem(again, "secret-key-changed", "concurrently");
     assert_problem(destroy(&old), "secret-key-in-use", r#""a.age" in revision 2 (the newest)"#);
 
-    Report::of("mta1").running(&first, Report::UNKNOWN).send(&server);
-    let rollout = |command: &str| {
-        let request = json!({ "command": command, "node": "mta1" });
-        server.curl("/subclusters/default/rollout").json("POST", request).json()
-    };
-    rollout("hold");
+    let global = server.git().clone_of("global");
+    global.push_file("ecconfigd.conf", "rollout { freeze = yes }\n");
     let second = clone.push_file("a.age", encrypt(&new, "two"));
     let keys = server.curl(KEYS).send().json();
     assert_eq!((&keys[0]["recipient"], &keys[1]["recipient"]), (&json!(new), &json!(old)));
-    assert_eq!(keys[1]["needed_by"], r#""a.age" in revision 2 (a held release of default)"#);
-    assert_problem(destroy(&old), "secret-key-in-use", "a held release");
-    rollout("unhold");
+    assert_eq!(keys[1]["needed_by"], r#""a.age" in revision 2 (a stable release of default)"#);
+    assert_problem(destroy(&old), "secret-key-in-use", "a stable release");
+    global.push_file("ecconfigd.conf", "\n");
 
     clone.write("b.age", encrypt(&old, "three"));
     clone.commit("Propose a secret");

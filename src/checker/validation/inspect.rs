@@ -23,8 +23,6 @@ use super::{FileAnalysis, Files, Format, Site};
 const MAX_LISTED_FILES: usize = 10_000;
 /// Maximum number of values whose revision and author are looked up.
 const MAX_BLAMED: usize = 20;
-/// Maximum number of entries that [`unaffected_nodes`] returns. Each can add a node to the first wave.
-const MAX_READER_GROUPS: usize = 16;
 /// Maximum number of nodes that an error lists.
 const MAX_LISTED_NODES: usize = 10;
 
@@ -205,56 +203,60 @@ pub fn inspect_nodes(
     Ok(effective_diff(&before, &after, different, Some(name)))
 }
 
-/// For each set of `known` nodes that share one of the `changed` paths: the names of the other nodes, which prove
-/// nothing about it. The smallest sets of readers come first. If no path is shared, there is one entry, with the nodes
-/// that read none of them.
+/// The nodes that read a changed file.
+#[derive(Debug)]
+pub struct FileReaders {
+    /// The file. It stands for all others that have the same readers.
+    pub path: String,
+    /// The names of the nodes. There is at least one.
+    pub nodes: BTreeSet<String>,
+}
+
+/// Which of the `known` nodes read the `changed` paths, before or after the change.
 ///
-/// Only includes can be followed. Unless an included file has changed too, any node may read another file, except in
-/// another node's directory.
-pub fn unaffected_nodes(
+/// Only includes can be followed. If no node includes a changed file, any node may read one, unless it is in another
+/// node's directory.
+pub fn file_readers(
     before: &dyn Files,
     after: &dyn Files,
     changed: &BTreeSet<String>,
     known: &[NodeProfile],
-) -> io::Result<Vec<BTreeSet<String>>> {
-    let all: BTreeSet<String> = known.iter().map(|node| node.name.clone()).collect();
-    let mut unaffected = all.clone();
-    let mut groups = BTreeSet::new();
+) -> io::Result<Vec<FileReaders>> {
+    let mut found = Vec::new();
     let mut not_included = changed.clone();
     for files in [after, before] {
         let site = Site::read_configuration(&ForNodes { files, nodes: known, are_all: false })?;
         let configuration = site.configuration();
         let nodes = configuration.nodes();
         let known = nodes.known();
-        let distinct: HashSet<NodeSet> =
-            not_included.iter().map(|path| configuration.readers(path) & &known).collect();
-        for readers in distinct {
-            let names = BTreeSet::from_iter(readers.iter().map(|node| nodes[node].name.clone()));
-            for name in &names {
-                unaffected.remove(name);
-            }
-            if names.len() > 1 {
-                groups.insert((names.len(), names));
-            }
-            if groups.len() > MAX_READER_GROUPS {
-                groups.pop_first();
+        let mut seen: HashSet<NodeSet> = HashSet::new();
+        for path in &not_included {
+            let readers = configuration.readers(path) & &known;
+            if seen.insert(readers.clone()) {
+                let nodes = readers.iter().map(|node| nodes[node].name.clone()).collect();
+                found.push(FileReaders { path: path.clone(), nodes });
             }
         }
         not_included.retain(|path| !site.configurations.is_read(path));
     }
-    if !groups.is_empty() {
-        return Ok(groups.iter().map(|(_, readers)| &all - readers).collect());
+    found.retain(|file| !file.nodes.is_empty());
+    if !found.is_empty() {
+        return Ok(found);
     }
 
-    let has_included_file = not_included.len() < changed.len();
-    let directories = not_included.iter().filter_map(|path| path.split('/').next());
-    for directory in BTreeSet::from_iter(directories.map(str::to_ascii_lowercase)) {
-        if !has_included_file && !known.iter().any(|node| is_same_node(&node.name, &directory)) {
-            return Ok(Vec::new());
+    let names = || known.iter().map(|node| node.name.clone());
+    let mut directories = HashSet::new();
+    for path in not_included {
+        let directory = path.split('/').next().unwrap_or_default().to_ascii_lowercase();
+        let owners = BTreeSet::from_iter(names().filter(|node| is_same_node(node, &directory)));
+        // All directories that belong to no node have the same readers.
+        let is_shared = owners.is_empty();
+        if !known.is_empty() && directories.insert((!is_shared).then_some(directory)) {
+            let nodes = if is_shared { names().collect() } else { owners };
+            found.push(FileReaders { path, nodes });
         }
-        unaffected.retain(|node| !is_same_node(node, &directory));
     }
-    Ok(vec![unaffected])
+    Ok(found)
 }
 
 /// The statements whose revision and author belong in the result. Reading the history is slow, so a list of all
@@ -477,36 +479,18 @@ mod tests {
         let after = TestFiles::new(&shared);
         let known = ["mta1", "mta2", "mta3"].map(|name| NodeProfile::new(name, None, None));
         for (paths, expected) in [
-            ("default/ecelerity.conf", "mta1"),
-            ("mta3/ecelerity.conf", "mta1 mta2"),
-            ("mta2/main.cf", "mta1 mta3"),
-            ("mta2/main.cf mta1/ecelerity.conf", "mta3"),
-            ("default/policy.lua mta2/notes.txt", ""),
-            ("mta1/ecelerity.conf default/ecelerity.conf", "mta1"),
-            ("mta1/notes.txt default/ecelerity.conf", "mta1"),
-            ("README.md default/ecelerity.conf", "mta1"),
+            ("default/ecelerity.conf", "mta2 mta3"),
+            ("mta3/ecelerity.conf", "mta3"),
+            ("mta2/main.cf", "mta2"),
+            ("mta2/main.cf mta1/ecelerity.conf", "mta1"),
+            ("default/policy.lua mta2/notes.txt", "mta1 mta2 mta3, mta2"),
+            ("mta1/ecelerity.conf default/ecelerity.conf", "mta2 mta3, mta1"),
+            ("README.md default/ecelerity.conf", "mta2 mta3"),
         ] {
             let changed = paths.split(' ').map(str::to_owned).collect();
-            let unaffected = unaffected_nodes(&before, &after, &changed, &known).unwrap();
-            assert_eq!(
-                Vec::from_iter(unaffected.into_iter().flatten()).join(" "),
-                expected,
-                "{paths}"
-            );
+            let files = file_readers(&before, &after, &changed, &known).unwrap();
+            let readers = files.into_iter().map(|file| Vec::from_iter(file.nodes).join(" "));
+            assert_eq!(Vec::from_iter(readers).join(", "), expected, "{paths}");
         }
-    }
-
-    #[test]
-    fn each_shared_file_needs_one_of_its_own_readers() {
-        let include = "include \"all.conf\"";
-        let files = TestFiles::new(&[
-            ("default/ecelerity.conf", include),
-            ("mta1/ecelerity.conf", include),
-            ("default/all.conf", "#"),
-        ]);
-        let known = ["mta1", "mta2", "mta3"].map(|name| NodeProfile::new(name, None, None));
-        let changed = ["default/ecelerity.conf", "default/all.conf"].map(str::to_owned).into();
-        let unaffected = unaffected_nodes(&files, &files, &changed, &known).unwrap();
-        assert_eq!(unaffected, [BTreeSet::from(["mta1".to_owned()]), BTreeSet::new()]);
     }
 }

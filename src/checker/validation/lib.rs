@@ -43,8 +43,8 @@ pub use drift::{
 pub use foreign::KeyFileSummary;
 pub use format::{Format, MAX_CONFIGURATION};
 pub use inspect::{
-    ComparedNode, InspectionError, SiteQuery, UnknownNode, effective_diff, inspect, inspect_change,
-    inspect_nodes, origins_to_blame, profile_of, unaffected_nodes,
+    ComparedNode, FileReaders, InspectionError, SiteQuery, UnknownNode, effective_diff,
+    file_readers, inspect, inspect_change, inspect_nodes, origins_to_blame, profile_of,
 };
 pub use private_key::{MAX_KEY_SEARCH, new_private_key};
 pub use render::{

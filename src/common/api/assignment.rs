@@ -13,7 +13,7 @@ use crate::{ProbeRules, is_default};
 /// subcluster `global`, both are the same.
 ///
 /// Displays as `revision 14 with global revision 3`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct Release {
     /// The revision of the node's own subcluster.
     pub own: NumberedCommit,
@@ -22,7 +22,7 @@ pub struct Release {
 }
 
 /// A commit on `boot`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct NumberedCommit {
     /// The commit ID.
     #[schemars(with = "crate::ObjectIdSchema")]
@@ -71,62 +71,94 @@ impl fmt::Display for Release {
 }
 
 /// The release that the servers want one node to run.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct Assignment {
     /// Identifies the replicated log. It changes when the servers are restored from a backup.
     pub epoch: u64,
-    /// Orders a node's assignments within one epoch and subcluster. A node checks its health for each generation, so
-    /// a report that names a generation is newer than that generation.
+    /// Orders a node's assignments within one epoch and subcluster.
     pub generation: u64,
-    /// The release to run.
+    /// The release to run: the candidate once the node's wave has started, and otherwise the stable release.
     pub release: Release,
-    /// Why the node gets this release.
-    pub kind: AssignmentKind,
-    /// The release to revert to if `release` fails.
+    /// The last release whose rollout completed.
     pub stable: Release,
-    /// The generation at which nodes were last told to leave unproven releases; 0 if they never were.
+    /// The releases that the node has to leave. See [`Self::is_withdrawn`].
     #[serde(default, skip_serializing_if = "is_default")]
-    pub reverted_at: u64,
-    /// Whether a stop holds back newer revisions.
+    pub withdrawn: WithdrawnRevisions,
+    /// Whether an administrator has held the node, so that it loads nothing.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub is_stopped: bool,
-    /// Incremented by `eccfg rollout retry`. A node retries a release that failed in an earlier attempt.
+    pub is_held: bool,
+    /// Counts the retries, undos and ends of stops. When it changes, the node forgets its failures.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub attempt: u32,
-    /// While a rollout is in progress: its bake time in seconds. For that long, a node that loses the servers reverts an
-    /// unproven release by itself.
-    #[serde(default, skip_serializing_if = "is_default")]
+    pub retries: u32,
+    /// How long the mail server has to stay healthy before the node confirms a release, in seconds.
     pub bake: u32,
+    /// Whether `release` is the candidate of a rollout in waves, so that the SMTP probe goes on after the load.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_in_wave: bool,
+    /// Whether the node may restart its mail server for an option that a reload does not apply.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub may_restart: bool,
     /// While a rollout with gates is in progress: how often the node should report its traffic series, in seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub traffic_interval: Option<u32>,
-    /// The newest release. Only present if the node requested it for `eccfg pull --now`, and no stop holds it back.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub newest: Option<Release>,
     /// The `nodes` stanza that is in effect, which may be newer than the file in `release`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub settings: Option<AssignedSettings>,
 }
 
-/// Why a node is assigned a release.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "lowercase")]
-pub enum AssignmentKind {
-    /// The site has no waves, freeze or window and nothing has stopped, so every node runs the newest release.
-    Newest,
-    /// The node's wave has started, and the rollout is watching the node.
-    Wave,
-    /// All nodes get the release at once, and it is not stable yet.
-    Released,
-    /// An administrator has pinned the node.
-    Held,
-    /// No rollout has reached the node. Also stands for kinds from a later version.
-    #[serde(other)]
-    Stable,
+impl Assignment {
+    /// Whether a stop holds back the revisions after the assigned ones.
+    pub fn is_stopped(&self) -> bool {
+        let mut ranges = self.withdrawn.own.iter().chain(&self.withdrawn.global);
+        ranges.any(|range| range.last == RevisionRange::OPEN_END)
+    }
+
+    /// Whether the rollout of `release` was stopped, or it has an undone change that the assigned release lacks.
+    ///
+    /// A range that also has the assigned release does not count, so the assigned release is never withdrawn.
+    pub fn is_withdrawn(&self, release: Release) -> bool {
+        let leaves = |ranges: &[RevisionRange], other: NumberedCommit, assigned: NumberedCommit| {
+            ranges
+                .iter()
+                .any(|range| range.contains(other.revision) && !range.contains(assigned.revision))
+        };
+        leaves(&self.withdrawn.own, release.own, self.release.own)
+            || leaves(&self.withdrawn.global, release.global, self.release.global)
+    }
+}
+
+/// The revisions that have a stopped or undone change. Ranges may overlap.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct WithdrawnRevisions {
+    /// The revisions of the node's own subcluster.
+    pub own: Vec<RevisionRange>,
+    /// The revisions of `global`.
+    pub global: Vec<RevisionRange>,
+}
+
+/// Consecutive revisions of one subcluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+pub struct RevisionRange {
+    /// The first revision.
+    pub first: u64,
+    /// The last revision, which is included. It is 4294967295 while a stop is in effect, because every later revision
+    /// has the stopped change too.
+    pub last: u64,
+}
+
+impl RevisionRange {
+    /// The value of `last` while a stop is in effect.
+    pub const OPEN_END: u64 = u32::MAX as u64;
+
+    /// Whether `revision` is `first`, `last` or between them.
+    pub fn contains(self, revision: u64) -> bool {
+        (self.first..=self.last).contains(&revision)
+    }
 }
 
 /// The settings that a node receives with its assignment. Times are in seconds.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct AssignedSettings {
     /// How long the mail server has to become healthy.
     pub confirm: u32,
@@ -141,22 +173,25 @@ pub struct AssignedSettings {
 }
 
 /// The part of a node's report that rollouts use.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct AgentReport {
     /// The last assignment that the node has acted on. `health` was determined after the node received it.
     pub handled: Option<HandledAssignment>,
-    /// The release that is checked out.
-    pub current: ReleaseId,
-    /// The release that the mail server has loaded, if that is known. Without a mail server, the installed one.
+    /// The release in the live directory. After a commit on the node, it is newer than `loaded`.
+    pub checked_out: ReleaseId,
+    /// The release that the node last installed, once the mail server has passed a trial with it. `None` during a
+    /// trial, and while a person has to start the mail server. Without a mail server, the installed release.
     pub loaded: Option<ReleaseId>,
-    /// The health of the mail server with `current`.
+    /// The health of the mail server.
     pub health: NodeHealth,
-    /// Whether the mail server was already unhealthy before `current` was installed.
+    /// For how many seconds the mail server has been healthy with `loaded`. It stops at [`Assignment::bake`], so that
+    /// the report of a node at rest does not change.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub was_unhealthy: bool,
-    /// The last release that failed on this node, until a newer one succeeds.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub failed: Option<FailedRelease>,
+    pub healthy_for: u32,
+    /// Whether the stable release of `handled` has worked here and is not rejected, so that a failure of the candidate
+    /// is a new one. On a node that has not tried the stable release, its earlier configuration takes that place.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub stable_works: bool,
     /// Whether updates reload a mail server.
     pub has_mail_server: bool,
     /// Whether updates reload Momentum's cluster manager instead. `loaded` and `health` then describe that.
@@ -178,15 +213,15 @@ impl AgentReport {
         self.has_mail_server || self.is_manager
     }
 
-    /// The report of a watching node whose mail server has loaded `release` and is healthy.
+    /// The report of a node that runs `eccfg watch`, and whose mail server has loaded `release` and is healthy.
     pub fn running(release: ReleaseId) -> Self {
         Self {
             handled: None,
-            current: release,
+            checked_out: release,
             loaded: Some(release),
             health: NodeHealth::Healthy,
-            was_unhealthy: false,
-            failed: None,
+            healthy_for: 0,
+            stable_works: true,
             has_mail_server: true,
             is_manager: false,
             updates: UpdateMethod::Watch,
@@ -202,57 +237,49 @@ impl Default for AgentReport {
 }
 
 /// An assignment and what the node did about it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct HandledAssignment {
     /// See [`Assignment::epoch`].
     pub epoch: u64,
     /// See [`Assignment::generation`].
     pub generation: u64,
+    /// See [`Assignment::retries`]. A rejection from before a retry no longer counts.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub retries: u32,
     /// The assigned release.
     pub release: ReleaseId,
-    /// Why the node does not have `release`, unless it failed.
+    /// Why the node does not install `release`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub obstacle: Option<Obstacle>,
 }
 
-/// Why a node has not installed its assigned release.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+/// Why a node does not install its assigned release.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Obstacle {
-    /// The node has a newer release, from a local commit or `eccfg pull --now`.
-    Ahead,
-    /// The node cannot apply the release, for example because of a local conflict.
+    /// The release has failed on the node, or so many others have that the node waits for a retry.
+    Rejected,
+    /// The node cannot build the files, for example because of a conflict with local edits or a full disk.
     #[serde(other)]
     Blocked,
 }
 
 /// The health of a node's mail server. A node without one is healthy once it has the files.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum NodeHealth {
-    /// The mail server has loaded the files and passed its last health check.
+    /// The last health check passed.
     Healthy,
-    /// The last reload or health check failed.
+    /// The health checks have failed for the `confirm` time, or the mail server keeps going down.
     Unhealthy,
-    /// The mail server has not loaded the files, or has not been checked since.
+    /// There has been no health check, or the checks have been failing for less than the `confirm` time.
     #[default]
     #[serde(other)]
     Unknown,
 }
 
-/// A release that failed on a node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct FailedRelease {
-    /// The release.
-    pub release: ReleaseId,
-    /// [`Assignment::attempt`] at the time of the failure.
-    pub attempt: u32,
-    /// [`Assignment::generation`] at the time of the failure.
-    pub generation: u64,
-}
-
 /// How a node learns about new assignments.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum UpdateMethod {
     /// `eccfg watch` holds a long poll.

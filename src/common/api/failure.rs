@@ -23,7 +23,7 @@ const MAX_EXCERPT_LINES: usize = 10;
 const ELLIPSIS: &str = "...";
 
 /// The step of an update that failed.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum FailureStage {
     /// `ECCFG_CHECK`, which runs before the mail server reads the files.
@@ -43,7 +43,7 @@ pub enum FailureStage {
 }
 
 /// One revision of a release. Displays as `revision 14` or `global revision 3`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct SubclusterRevision {
     /// The node's subcluster, or `global`.
     pub subcluster: String,
@@ -67,7 +67,7 @@ impl fmt::Display for SubclusterRevision {
 }
 
 /// A command that failed during a node's last update.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct NodeFailure {
     /// The step that ran the command.
@@ -101,7 +101,8 @@ impl NodeFailure {
             FailureStage::Reload => format!("{release} failed to load"),
             FailureStage::Health => format!("{release} failed its health check"),
             FailureStage::Probe => format!("{release} failed its SMTP probe"),
-            FailureStage::Hook | FailureStage::Unknown => format!("{release} failed"),
+            FailureStage::Hook => format!("{release} failed in ECCFG_HOOK"),
+            FailureStage::Unknown => format!("{release} failed"),
         }
     }
 

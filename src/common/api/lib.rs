@@ -43,8 +43,8 @@ pub use accounts::{
 };
 pub use accounts::{PasswordResetRequest, REVOKE_NODES, ReadableSecrets, RevocationImpact};
 pub use assignment::{
-    AgentReport, AssignedSettings, Assignment, AssignmentKind, FailedRelease, HandledAssignment,
-    NodeHealth, NumberedCommit, Obstacle, Release, ReleaseId, UpdateMethod,
+    AgentReport, AssignedSettings, Assignment, HandledAssignment, NodeHealth, NumberedCommit,
+    Obstacle, Release, ReleaseId, RevisionRange, UpdateMethod, WithdrawnRevisions,
 };
 pub use effective_diff::{
     AffectedNames, ComparedValue, DiffNote, EffectiveDiff, StanzaChange, ValueChange,

@@ -44,7 +44,7 @@ pub enum NodeState {
     Drift,
     /// Some changes need a mail server restart to take effect.
     Restart,
-    /// An administrator has pinned the node to its current revision.
+    /// An administrator has held the node, so that it loads nothing.
     Held,
     /// The latest release has not been rolled out to the node, or its mail server has not confirmed its files yet.
     Pending,
@@ -84,7 +84,7 @@ impl NodeState {
 }
 
 /// Who has held a node, why, and until when.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct NodeHold {
     /// The account that held the node.
     pub by: String,
@@ -224,7 +224,7 @@ pub struct NodeRevision {
     pub loaded: Option<u64>,
     /// The newest revision of the subcluster.
     pub newest: Option<u64>,
-    /// The revision that the node should be running. Lower than `newest` during a rollout or a hold.
+    /// The revision that the node should be running. Lower than `newest` during a rollout or a stop.
     pub assigned: Option<u64>,
     /// `newest` minus `revision`.
     pub behind: Option<u64>,

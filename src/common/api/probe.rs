@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::is_default;
 
 /// The `probe` stanza that is in effect. The default checks the node's listeners, without recipients.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ProbeRules {
     /// Where to connect. If empty, the node uses its ESMTP listeners.

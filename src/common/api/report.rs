@@ -129,7 +129,9 @@ fn is_plain(text: &str, max: usize) -> bool {
 
 /// Milliseconds since 1970, or 0 if unknown. Seconds would be too coarse: an update and the poll that reports it
 /// often fall in the same second.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize,
+)]
 #[serde(transparent)]
 pub struct Timestamp(u64);
 

@@ -29,19 +29,22 @@ pub struct RolloutStatus {
     /// The commit of `revision`.
     #[schemars(with = "Option<crate::ObjectIdSchema>")]
     pub commit: Option<Id>,
-    /// The last release whose rollout completed. In the state `none`, the newest one.
+    /// The last release whose rollout completed.
     pub stable: Option<Release>,
     /// The subcluster's revision in `stable`.
     pub completed: Option<u64>,
-    /// The newest release, if it is not `release` and is held back by a stop, a freeze or a maintenance window.
+    /// The newest release, if it has changes that wait behind `release`.
     pub queued: Option<Release>,
     /// The revisions after `stable`, up to `queued` or `release`: the newest of each repository, newest first. Changes
     /// to the settings alone are omitted.
     #[serde(skip_serializing_if = "is_default")]
     pub includes: Vec<IncludedRevision>,
-    /// Why the rollout is stopped, paused, blocked, restarted too often or waiting for a maintenance window, on one line.
+    /// Why the rollout is stopped, paused, blocked or waiting for a maintenance window, on one line.
     pub reason: Option<String>,
-    /// The current wave, starting at 1; `None` before the first wave and after the last.
+    /// Whether `release` goes, or went, to all nodes together.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_direct: bool,
+    /// The current wave, starting at 1; `None` unless a rollout in waves is in progress or has stopped.
     pub wave: Option<usize>,
     /// The total number of waves; `None` whenever `wave` is `None`.
     pub waves: Option<usize>,
@@ -50,9 +53,6 @@ pub struct RolloutStatus {
     /// The waves that a stopped or complete rollout had started.
     #[serde(skip_serializing_if = "is_default")]
     pub ended_waves: Vec<WaveRecord>,
-    /// How many times newer changes have sent the rollout back to its first wave.
-    #[serde(skip_serializing_if = "is_default")]
-    pub restarts: u32,
     /// When the rollout started.
     pub started: Option<u64>,
     /// What has to happen next.
@@ -74,7 +74,7 @@ pub struct RolloutStatus {
     pub gates: Vec<WaveVerdict>,
     /// The nodes whose mail servers need a restart. The changes that require it are unverified on these nodes.
     pub needs_restart: NodeSample,
-    /// For `global`: the status of each subcluster in which the newest `global` revision is not stable yet.
+    /// For `global`: the status of each subcluster in which a change to `global` is pending.
     #[serde(skip_serializing_if = "is_default")]
     pub subclusters: Vec<RolloutStatus>,
 }
@@ -137,7 +137,7 @@ pub struct IncludedRevision {
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
 pub enum RolloutPhase {
-    /// There are no waves and nothing has stopped: all nodes get each revision immediately.
+    /// The subcluster has no release yet.
     #[default]
     None,
     /// A wave is in progress or about to start.
@@ -161,13 +161,13 @@ pub enum RolloutPhase {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct WaveStatus {
-    /// A group name, or a percentage such as `10%`.
+    /// The name of a node or group, or a percentage such as `10%`.
     pub name: String,
     /// How far the wave has advanced.
     pub state: WaveState,
     /// The nodes that have not been assigned the release yet.
     pub pending: NodeSample,
-    /// The nodes that have been assigned the release and have not confirmed it yet.
+    /// The nodes that have been assigned the release and have not loaded it yet.
     pub updating: NodeSample,
     /// The nodes that run the release and are healthy.
     pub healthy: NodeSample,
@@ -188,8 +188,6 @@ pub enum WaveState {
     Updating,
     /// The bake time is running.
     Baking,
-    /// The bake time is over, and the nodes have to report that they are still healthy.
-    Verifying,
     /// The wave has passed.
     Passed,
     /// The wave has not started. Also stands for states from a later version.
@@ -199,7 +197,7 @@ pub enum WaveState {
 }
 
 /// What the gates have concluded about one wave.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct WaveVerdict {
     /// The wave, starting at 1.
     pub wave: usize,
@@ -216,7 +214,7 @@ pub struct WaveVerdict {
 }
 
 /// A set of nodes that may be too large to list.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct NodeSample {
     /// The number of nodes.
@@ -263,8 +261,6 @@ pub struct RolloutWait {
     pub reason: WaitReason,
     /// The nodes that it depends on.
     pub nodes: NodeSample,
-    /// The subclusters that it depends on.
-    pub subclusters: Vec<String>,
     /// When the bake time ends, the window opens, or the first of `nodes` times out. `None` if there is no deadline.
     pub until: Option<u64>,
 }
@@ -273,20 +269,16 @@ pub struct RolloutWait {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum WaitReason {
-    /// Nodes have to install and confirm the release.
+    /// Nodes have to load the release.
     Updates,
     /// The bake time has to end.
     Bake,
     /// The bake time is over, but the gates need more traffic for a verdict.
     Traffic,
-    /// Nodes have to report that they are still healthy.
-    Health,
-    /// Nodes that the previous leader counted have to report again.
+    /// Registered nodes have to report to a new leader.
     MissingNodes,
     /// No mail server that counts is left to confirm the release. The rollout is blocked.
     MailServer,
-    /// Other subclusters have to complete the `global` revision.
-    Subclusters,
     /// An administrator has to resume the rollout.
     Resume,
     /// The freeze has to end.
@@ -300,11 +292,11 @@ pub enum WaitReason {
 }
 
 /// Why a rollout stopped.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct RolloutStop {
-    /// The subcluster whose rollout stopped. If its release changed `global`, the stop applies to all subclusters.
+    /// The subcluster whose rollout stopped. The stop applies wherever one of its changes is pending.
     pub subcluster: String,
-    /// The ID of the newest stopped change, by which a commit names this stop to retry it.
+    /// The ID of the newest stopped change, by which an undo names this stop.
     #[schemars(with = "crate::ObjectIdSchema")]
     pub change: Id,
     /// The number of stopped changes.
@@ -318,14 +310,14 @@ pub struct RolloutStop {
     pub time: u64,
     /// The wave in which it stopped, starting at 1.
     pub wave: Option<usize>,
-    /// The account that aborted the rollout; `None` if nodes or gates failed.
+    /// The total number of waves; `None` whenever `wave` is `None`.
+    pub waves: Option<usize>,
+    /// The account that aborted the rollout, or `a restore`; `None` if nodes or gates failed.
     pub aborted_by: Option<String>,
     /// The number of failed nodes.
     pub failed: usize,
     /// The first failed nodes.
     pub nodes: Vec<FailedNode>,
-    /// Whether updated nodes return to the stable release.
-    pub reverts: bool,
     /// The verdict that stopped the rollout: `failed`, or `inconclusive` with `on_inconclusive = stop`. `failed` is
     /// then 0, and `nodes` is empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -333,7 +325,7 @@ pub struct RolloutStop {
 }
 
 /// A node that failed a rollout.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct FailedNode {
     /// The node's name.
     pub node: String,
@@ -345,20 +337,25 @@ pub struct FailedNode {
 }
 
 /// A finished rollout: an element of `GET /subclusters/NAME/rollout/history`, which is sorted newest first.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct RolloutRecord {
     /// The release that was rolled out.
     pub release: Release,
+    /// The release that was stable before.
+    pub base: Release,
     /// When the rollout started.
     pub started: u64,
     /// When it ended.
     pub ended: u64,
+    /// Whether it went to all nodes together.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_direct: bool,
     /// The waves that it started.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub waves: Vec<WaveRecord>,
     /// How it ended.
     pub outcome: RolloutOutcome,
-    /// Why it stopped or who promoted it, on one line.
+    /// Why it stopped, on one line.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// The other subcluster whose stop ended this rollout, if any.
@@ -370,31 +367,29 @@ pub struct RolloutRecord {
 }
 
 /// One wave of a finished rollout.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct WaveRecord {
-    /// A group name, or a percentage such as `10%`.
+    /// The name of a node or group, or a percentage such as `10%`.
     pub name: String,
     /// When the wave started.
     pub started: u64,
-    /// The nodes to which it assigned the release. Older rollouts keep fewer names.
+    /// The nodes that counted in it. Older rollouts keep fewer names.
     pub nodes: NodeSample,
 }
 
 /// How a rollout ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, JsonSchema)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, IntoStaticStr, JsonSchema,
+)]
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
 pub enum RolloutOutcome {
-    /// All waves passed.
+    /// The release became stable.
     Complete,
-    /// An administrator skipped the remaining waves.
-    Promoted,
-    /// It had no waves, or was committed with `--now`.
-    Immediate,
-    /// It restored files that had been stable, and therefore skipped the waves.
-    Undo,
-    /// A newer release replaced it.
-    Superseded,
+    /// A newer release or a promotion replaced it.
+    Replaced,
+    /// One of its changes was undone or reverted.
+    Undone,
     /// Nodes or gates failed.
     Stopped,
     /// An administrator aborted it.
@@ -439,11 +434,11 @@ pub enum RolloutAction {
     Resume,
     /// Stop as if nodes had failed.
     Abort,
-    /// Assign the release to all nodes.
+    /// Send all pending changes to all nodes together.
     Promote,
-    /// Lift a stop, and roll out the newest release from the first wave.
+    /// End a stop, and have the nodes forget their failures.
     Retry,
-    /// Keep a node on its assigned release.
+    /// Keep a node from loading anything.
     Hold,
     /// Release a held node.
     Unhold,
@@ -452,15 +447,16 @@ pub enum RolloutAction {
 impl RolloutAction {
     /// Whether the action can be taken on a rollout in this phase.
     pub fn applies_to(self, phase: RolloutPhase) -> bool {
-        use RolloutPhase::{Blocked, Frozen, Paused, Running, Stopped};
+        use RolloutPhase::{Blocked, Frozen, Paused, Running};
         match self {
-            Self::Pause => matches!(phase, Running | Blocked | Frozen),
+            Self::Pause => matches!(phase, Running | Blocked),
             Self::Resume => phase == Paused,
             // A stopped release has to be retried first, so that no single command gives it to all nodes.
             Self::Abort | Self::Promote => {
                 matches!(phase, Running | Blocked | Frozen | Paused)
             }
-            Self::Retry => phase == Stopped,
+            // It also helps nodes that have failed on a release that did not stop.
+            Self::Retry => phase != RolloutPhase::None,
             Self::Hold | Self::Unhold => false,
         }
     }
@@ -471,21 +467,14 @@ impl RolloutWait {
     pub fn describe(&self, clean: fn(&str) -> String) -> String {
         let nodes = self.nodes.describe(clean);
         match self.reason {
-            WaitReason::Updates => format!("{nodes} to install and confirm the release"),
+            WaitReason::Updates => format!("{nodes} to load the release"),
             WaitReason::Bake => "the bake time to end".to_owned(),
             WaitReason::Traffic => "the gates to reach a verdict".to_owned(),
-            WaitReason::Health => format!("a healthy report from {nodes}"),
             WaitReason::MissingNodes => format!("{nodes} to report to the new leader"),
             WaitReason::MailServer if self.nodes.count == 0 => {
                 "a mail server to confirm the release".to_owned()
             }
             WaitReason::MailServer => format!("a mail server to confirm the release ({nodes})"),
-            WaitReason::Subclusters => {
-                format!(
-                    "the global revision to complete in {}",
-                    clean(&self.subclusters.join(", "))
-                )
-            }
             WaitReason::Resume => "an administrator to resume the rollout".to_owned(),
             WaitReason::Freeze => "the freeze to end".to_owned(),
             WaitReason::Window => "the maintenance window to open".to_owned(),
@@ -516,10 +505,38 @@ impl RolloutStatus {
         own + omitted(stable.global, newest.global)
     }
 
-    /// The release that a request for this action must name. `retry` starts the newest release.
-    pub fn target(&self, action: RolloutAction) -> Option<ReleaseId> {
-        let queued = self.queued.filter(|_| action == RolloutAction::Retry);
-        queued.or(self.release).map(|release| release.id())
+    /// The release that a request for this action must name. `retry` and `promote` take along the queued changes.
+    pub fn target(&self, action: RolloutAction) -> Option<Release> {
+        let takes_all = matches!(action, RolloutAction::Retry | RolloutAction::Promote);
+        self.queued.filter(|_| takes_all).or(self.release)
+    }
+
+    /// The status as if a direct rollout in progress were complete. All nodes are assigned its changes, so a new commit
+    /// neither waits for them nor takes them along.
+    #[must_use]
+    pub fn without_released(mut self) -> Self {
+        let is_released = |status: &Self| status.is_direct && status.started.is_some();
+        let is_summary_released =
+            self.subclusters.iter().all(|other| is_released(other) && other.queued.is_none());
+        if let Some(release) = self.release.filter(|_| is_released(&self) && is_summary_released) {
+            self = self.with_releases(release, release);
+            self.includes
+                .retain(|included| included.revision > release.half(&included.subcluster).revision);
+        }
+        self
+    }
+
+    /// Sets `release` and `stable`, and the fields that repeat parts of them.
+    #[must_use]
+    pub fn with_releases(self, release: Release, stable: Release) -> Self {
+        Self {
+            release: Some(release),
+            revision: Some(release.own.revision),
+            commit: Some(release.own.commit),
+            stable: Some(stable),
+            completed: Some(stable.own.revision),
+            ..self
+        }
     }
 }
 
@@ -529,7 +546,7 @@ impl RolloutRequest {
         let stop_time = status.stop.as_ref().map(|stop| stop.time);
         Self {
             command,
-            release: status.target(command),
+            release: status.target(command).map(|release| release.id()),
             stop_time,
             node: None,
             reason: None,
@@ -662,10 +679,6 @@ impl RolloutStop {
         if let Some(gates) = &self.gates {
             return gates.reason();
         }
-        if self.nodes.is_empty() && self.failed > 0 {
-            return format!("{} of the updated nodes stopped reporting", self.failed);
-        }
-
         let mut causes: Vec<_> =
             self.nodes.iter().map(|node| format!("{}: {}", node.node, node.reason)).collect();
         let more = self.failed.saturating_sub(self.nodes.len());

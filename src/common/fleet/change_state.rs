@@ -6,9 +6,6 @@ use ecconfigd_api::{
 };
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::masking::mask;
-use ecconfigd_settings::Settings;
-
-use crate::rollout::is_frozen;
 
 /// What is known about a change.
 #[derive(Clone, Copy)]
@@ -21,8 +18,6 @@ pub enum ChangeFacts<'a> {
         revisions: &'a [RevisionSpan],
         /// The rollouts to consider.
         rollouts: &'a [RolloutStatus],
-        /// The settings in effect.
-        settings: &'a Settings,
     },
 }
 
@@ -30,9 +25,8 @@ pub enum ChangeFacts<'a> {
 pub fn change_wait(facts: ChangeFacts<'_>) -> Option<ChangeWait> {
     match facts {
         ChangeFacts::Uncommitted(proposal) => Some(wait_before_commit(proposal)),
-        ChangeFacts::Committed { revisions, rollouts, settings } => {
-            let waits =
-                rollouts.iter().filter_map(|status| wait_in_rollout(revisions, status, settings));
+        ChangeFacts::Committed { revisions, rollouts } => {
+            let waits = rollouts.iter().filter_map(|status| wait_in_rollout(revisions, status));
             // The most serious state sorts first. Among equals, a subcluster says more than `global`, which sums them
             // up.
             waits.min_by_key(|wait| (wait.state, wait.rollout.as_deref() == Some(GLOBAL)))
@@ -69,11 +63,7 @@ fn wait_before_commit(proposal: &ProposalStatus) -> ChangeWait {
 
 /// What the change with these `revisions` waits for in the subcluster that has this `status`. `None` if it is stable
 /// there, or does not affect that subcluster.
-fn wait_in_rollout(
-    revisions: &[RevisionSpan],
-    status: &RolloutStatus,
-    settings: &Settings,
-) -> Option<ChangeWait> {
+fn wait_in_rollout(revisions: &[RevisionSpan], status: &RolloutStatus) -> Option<ChangeWait> {
     let name = &status.subcluster;
     let stable = status.stable?;
     if has_change(stable, name, revisions) {
@@ -96,7 +86,6 @@ fn wait_in_rollout(
     // back by a freeze or a closed window even while the status says running.
     let is_newer_than_rollout =
         !status.release.is_some_and(|release| has_change(release, name, revisions));
-    let changes_global = status.queued.is_some_and(|queued| queued.global != stable.global);
     let is_closed = status.window.as_ref().is_some_and(|window| !window.is_open);
     let details = status.reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
 
@@ -104,9 +93,7 @@ fn wait_in_rollout(
         let reason = format!("waits for the rollout of {name} to resume{details}");
         return Some(wait(ChangeState::Paused, reason));
     }
-    if status.state == RolloutPhase::Frozen
-        || (is_newer_than_rollout && is_frozen(settings, name, changes_global))
-    {
+    if status.state == RolloutPhase::Frozen || (is_newer_than_rollout && status.freeze) {
         return Some(wait(ChangeState::Frozen, format!("waits for the freeze of {name} to end")));
     }
     if status.state == RolloutPhase::Blocked {
@@ -118,8 +105,11 @@ fn wait_in_rollout(
         let reason = format!("waits for the maintenance window of {name} to open");
         return Some(ChangeWait { time, ..wait(ChangeState::Window, reason) });
     }
+    if is_newer_than_rollout {
+        return Some(wait(ChangeState::Queued, format!("waits for the earlier rollout in {name}")));
+    }
     let wave = match (status.wave, status.waves) {
-        (Some(wave), Some(waves)) if !is_newer_than_rollout => format!(" (wave {wave} of {waves})"),
+        (Some(wave), Some(waves)) => format!(" (wave {wave} of {waves})"),
         _ => String::new(),
     };
     Some(wait(ChangeState::Running, format!("is rolling out in {name}{wave}")))
@@ -158,19 +148,14 @@ mod tests {
         serde_json::from_value(merged(base, fields)).unwrap()
     }
 
-    fn committed(
-        parts: &[(&str, u64)],
-        rollouts: &[RolloutStatus],
-        settings: &str,
-    ) -> Option<ChangeWait> {
+    fn committed(parts: &[(&str, u64)], rollouts: &[RolloutStatus]) -> Option<ChangeWait> {
         let span = |&(name, last): &(&str, u64)| RevisionSpan {
             subcluster: name.into(),
             first: last,
             last,
         };
         let revisions = &Vec::from_iter(parts.iter().map(span));
-        let settings = &Settings::parse(settings.as_bytes()).unwrap();
-        change_wait(ChangeFacts::Committed { revisions, rollouts, settings })
+        change_wait(ChangeFacts::Committed { revisions, rollouts })
     }
 
     #[test]
@@ -233,9 +218,9 @@ mod tests {
             ("blocked", json!({}), ChangeState::Blocked),
         ] {
             let rollouts = [status("west", phase, fields)];
-            assert_eq!(committed(&[("west", 2)], &rollouts, "").unwrap().state, state);
-            assert_eq!(committed(&[("west", 1)], &rollouts, ""), None);
-            assert_eq!(committed(&[("east", 2)], &rollouts, ""), None);
+            assert_eq!(committed(&[("west", 2)], &rollouts).unwrap().state, state);
+            assert_eq!(committed(&[("west", 1)], &rollouts), None);
+            assert_eq!(committed(&[("east", 2)], &rollouts), None);
         }
     }
 
@@ -243,17 +228,17 @@ mod tests {
     fn stopped_change_differs_from_those_that_wait_behind_it() {
         let stop = json!({
             "subcluster": "west", "change": "2".repeat(40), "release": release(2, 2), "base": release(1, 1), "time": 1, "aborted_by": "netops",
-            "failed": 0, "nodes": [], "reverts": true,
+            "failed": 0, "nodes": [],
         });
         let rollouts =
             ["east", "west"].map(|name| status(name, "stopped", json!({ "stop": stop })));
-        let stopped = committed(&[("west", 2), (GLOBAL, 2)], &rollouts, "").unwrap();
+        let stopped = committed(&[("west", 2), (GLOBAL, 2)], &rollouts).unwrap();
         assert_eq!(
             (stopped.state, &*stopped.reason),
             (ChangeState::Stopped, "stopped in west: aborted by netops")
         );
         for later in [("west", 3), ("east", 2), (GLOBAL, 3)] {
-            let wait = committed(&[later], &rollouts, "").unwrap();
+            let wait = committed(&[later], &rollouts).unwrap();
             assert_eq!(wait.state, ChangeState::Queued);
             assert_eq!(wait.reason, "waits for the stop in west to end");
         }
@@ -262,17 +247,18 @@ mod tests {
     #[test]
     fn freeze_or_closed_window_holds_back_only_the_change_behind_a_running_one() {
         let closed = json!({ "is_open": false, "opens": 7 });
-        for (window, settings, state, time) in [
-            (Value::Null, "rollout { freeze = yes }", ChangeState::Frozen, None),
-            (closed, "", ChangeState::Window, Some(7)),
+        for (window, freeze, state, time) in [
+            (Value::Null, true, ChangeState::Frozen, None),
+            (closed, false, ChangeState::Window, Some(7)),
+            (Value::Null, false, ChangeState::Queued, None),
         ] {
-            let rollouts =
-                [status("west", "running", json!({ "queued": release(3, 1), "window": window }))];
-            assert_eq!(
-                committed(&[("west", 2)], &rollouts, settings).unwrap().state,
-                ChangeState::Running
-            );
-            let behind = committed(&[("west", 3)], &rollouts, settings).unwrap();
+            let rollouts = [status(
+                "west",
+                "running",
+                json!({ "queued": release(3, 1), "window": window, "freeze": freeze }),
+            )];
+            assert_eq!(committed(&[("west", 2)], &rollouts).unwrap().state, ChangeState::Running);
+            let behind = committed(&[("west", 3)], &rollouts).unwrap();
             assert_eq!((behind.state, behind.time), (state, time));
         }
     }
@@ -282,7 +268,7 @@ mod tests {
         let fields = json!({ "release": release(2, 2) });
         let rollouts = [(GLOBAL, "paused"), ("east", "running"), ("west", "paused")]
             .map(|(name, phase)| status(name, phase, fields.clone()));
-        let wait = committed(&[(GLOBAL, 2)], &rollouts, "").unwrap();
+        let wait = committed(&[(GLOBAL, 2)], &rollouts).unwrap();
         assert_eq!((wait.state, wait.rollout.as_deref()), (ChangeState::Paused, Some("west")));
     }
 }

@@ -1,4 +1,4 @@
-//! Decisions about nodes: which release each one should run ([`rollout`]), what it does about that ([`agent`]), and
+//! Decisions about nodes: which release each one should run ([`rollout`]), what it does about that ([`node`]), and
 //! what state it is in ([`node_state`]).
 //!
 //! Invariant: pure. It does no I/O and reads no clock; the time is an argument. Only [`node_state`]
@@ -6,9 +6,9 @@
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
-pub mod agent;
 pub mod canary;
 pub mod change_state;
+pub mod node;
 mod node_state;
 pub mod probation;
 pub mod probe;
@@ -18,8 +18,3 @@ pub mod traffic;
 pub use node_state::{
     MachineClaim, NodeAssignment, NodeVerdict, OFFLINE_AFTER, WaitState, node_state, resolve_name,
 };
-
-/// Drops the first items of a list that has more than `limit`.
-fn keep_last<T>(items: &mut Vec<T>, limit: usize) {
-    items.drain(..items.len().saturating_sub(limit));
-}

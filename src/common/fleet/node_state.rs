@@ -21,12 +21,12 @@ pub struct NodeAssignment<'a> {
     pub newest: Option<Release>,
     /// The release that the node should run now.
     pub target: Option<Release>,
-    /// Whether an administrator has pinned the node to `target`.
+    /// Whether an administrator has held the node.
     pub is_held: bool,
     /// Whether `newest` contains a stopped change, which nodes have to leave.
     pub is_stopped: bool,
-    /// See [`ecconfigd_api::Assignment::attempt`].
-    pub attempt: u32,
+    /// See [`ecconfigd_api::Assignment::retries`].
+    pub retries: u32,
     /// How the node failed, if it has stopped a rollout and that stop is still in effect.
     pub stop_reason: Option<&'a str>,
 }
@@ -43,7 +43,7 @@ pub(crate) enum MailServerState {
 
 impl MailServerState {
     pub(crate) fn of(agent: &AgentReport) -> Self {
-        let is_loaded = agent.loaded == Some(agent.current);
+        let is_loaded = agent.loaded == Some(agent.checked_out);
         match agent.health {
             _ if !agent.reloads() => Self::Running,
             NodeHealth::Unhealthy => Self::Unhealthy,
@@ -75,8 +75,10 @@ pub fn node_state(
 ) -> NodeVerdict {
     let agent = &report.agent;
     let target = assignment.target.map(|release| release.id());
-    // `eccfg rollout retry` cancels the rejections of earlier attempts.
-    let rejected = agent.failed.filter(|failed| failed.attempt >= assignment.attempt);
+    // `eccfg rollout retry` cancels the earlier rejections.
+    let rejected = agent.handled.filter(|handled| {
+        handled.obstacle == Some(Obstacle::Rejected) && handled.retries >= assignment.retries
+    });
     let blocked = agent.handled.filter(|handled| handled.obstacle == Some(Obstacle::Blocked));
     let failure = (report.error.as_deref())
         .or(assignment.stop_reason)
@@ -116,7 +118,7 @@ fn state_without_failure(
     let newest = assignment.newest.map(|release| release.id());
     if mail_server == MailServerState::Unhealthy {
         NodeState::Unhealthy
-    } else if is_behind(report, assignment) {
+    } else if !assignment.is_held && is_behind(report, assignment) {
         NodeState::Behind
     } else if mail_server == MailServerState::Pending {
         NodeState::Pending
@@ -135,12 +137,10 @@ fn state_without_failure(
 }
 
 /// Whether a reported error says only that the node could not take a release other than the checked-out one.
-pub(crate) fn is_about_other_release(agent: &AgentReport, failure: Option<&NodeFailure>) -> bool {
-    let has_rejected = agent.failed.is_some_and(|failed| failed.release != agent.current);
-    let is_blocked = agent.handled.is_some_and(|handled| {
-        handled.obstacle == Some(Obstacle::Blocked) && handled.release != agent.current
-    });
-    (has_rejected || is_blocked)
+fn is_about_other_release(agent: &AgentReport, failure: Option<&NodeFailure>) -> bool {
+    agent
+        .handled
+        .is_some_and(|handled| handled.obstacle.is_some() && handled.release != agent.checked_out)
         && failure.is_none_or(|failure| failure.stage != FailureStage::Hook)
 }
 
@@ -148,14 +148,12 @@ pub(crate) fn is_about_other_release(agent: &AgentReport, failure: Option<&NodeF
 /// than its assignment, unless the rollout has stopped.
 fn is_behind(report: &NodeReport, assignment: &NodeAssignment<'_>) -> bool {
     let (Some(target), Some(newest)) = (assignment.target, assignment.newest) else { return true };
-    let obstacle = report.agent.handled.and_then(|handled| handled.obstacle);
     [&*report.subcluster, GLOBAL].into_iter().any(|subcluster| {
-        let current = report.agent.current.half(subcluster);
+        let current = report.agent.checked_out.half(subcluster);
         let target = target.half(subcluster).commit;
         let newest = newest.half(subcluster).commit;
-        // A commit made on the node, `pull --now` or a superseded rollout puts the node ahead of its assignment.
-        let is_ahead = current == newest || obstacle == Some(Obstacle::Ahead) && target != newest;
-        current != target && (!is_ahead || assignment.is_stopped)
+        // A commit made on the node puts it ahead of its assignment.
+        current != target && (current != newest || assignment.is_stopped)
     })
 }
 
@@ -229,7 +227,8 @@ impl WaitState {
             Self::Skipped
         } else if has_revision && node.running {
             Self::Runs
-        } else if !has_revision && has_rejected {
+        } else if !has_revision && has_rejected || has_revision && node.update_failed {
+            // A node that has nothing to revert to keeps the files that it has rejected.
             Self::Rejected
         } else {
             Self::Waiting
@@ -240,9 +239,7 @@ impl WaitState {
 #[cfg(test)]
 mod tests {
     use NodeState::*;
-    use ecconfigd_api::{
-        FailedRelease, HandledAssignment, NodeFailure, NodeRevision, NumberedCommit,
-    };
+    use ecconfigd_api::{HandledAssignment, NodeFailure, NodeRevision, NumberedCommit};
     use ecconfigd_git::protocol::Id;
     use proptest::prelude::*;
 
@@ -265,7 +262,7 @@ mod tests {
         target: Some(NEW),
         is_held: false,
         is_stopped: false,
-        attempt: 0,
+        retries: 0,
         stop_reason: None,
     };
     const PENDING: NodeAssignment<'_> = NodeAssignment { target: Some(OLD), ..UNMANAGED };
@@ -294,9 +291,16 @@ mod tests {
         report
     }
 
-    fn rejecting(words: &str, release: Release, attempt: u32) -> NodeReport {
+    fn rejecting(words: &str, release: Release, retries: u32) -> NodeReport {
         let mut report = report(words);
-        report.agent.failed = Some(FailedRelease { release: release.id(), attempt, generation: 3 });
+        let obstacle = Some(Obstacle::Rejected);
+        report.agent.handled = Some(HandledAssignment {
+            epoch: 0,
+            generation: 3,
+            retries,
+            release: release.id(),
+            obstacle,
+        });
         report
     }
 
@@ -312,12 +316,12 @@ mod tests {
     fn release_that_differs_only_in_global_fails_the_node_until_a_retry() {
         let report = rejecting("", release(2, 9), 0);
         assert_eq!(state(&report, &UNMANAGED, 0), Failed);
-        assert_eq!(state(&report, &NodeAssignment { attempt: 1, ..UNMANAGED }, 0), Ok);
+        assert_eq!(state(&report, &NodeAssignment { retries: 1, ..UNMANAGED }, 0), Ok);
     }
 
     #[test]
     fn rejection_counts_until_the_rollout_is_retried_after_it() {
-        let retried = NodeAssignment { attempt: 1, ..UNMANAGED };
+        let retried = NodeAssignment { retries: 1, ..UNMANAGED };
         for (attempt, after_retry) in [(0, Behind), (1, Failed)] {
             let report = rejecting("old", NEW, attempt);
             assert_eq!(state(&report, &PENDING, 0), Failed);
@@ -346,30 +350,19 @@ mod tests {
     }
 
     #[test]
-    fn node_on_a_superseded_candidate_is_pending_until_the_rollout_stops() {
-        let mut report = report("");
-        let obstacle = Some(Obstacle::Ahead);
-        report.agent.handled =
-            Some(HandledAssignment { epoch: 0, generation: 4, release: NEW.id(), obstacle });
-        let superseded = NodeAssignment { newest: Some(release(3, 8)), ..PENDING };
-        assert_eq!(state(&report, &superseded, 0), Pending);
-        assert_eq!(state(&report, &NodeAssignment { is_stopped: true, ..superseded }, 0), Behind);
-    }
-
-    #[test]
     fn each_report_has_one_state_under_each_assignment() {
         let assignments = [
             UNMANAGED,
             PENDING,
             NodeAssignment { is_held: true, ..PENDING },
             NodeAssignment { is_stopped: true, ..PENDING },
-            NodeAssignment { attempt: 1, ..UNMANAGED },
+            NodeAssignment { retries: 1, ..UNMANAGED },
         ];
         // Without waves, before its wave, held, rollout stopped, in its wave after a retry.
         for (words, expected) in [
             ("", [Ok, Pending, Held, Behind, Ok]),
             ("old", [Behind, Pending, Held, Pending, Behind]),
-            ("old-global", [Behind; 5]),
+            ("old-global", [Behind, Behind, Held, Behind, Behind]),
             ("committed", [Pending, Pending, Pending, Behind, Pending]),
             ("unchecked", [Pending, Pending, Pending, Behind, Pending]),
             ("old unloaded", [Behind, Pending, Pending, Pending, Behind]),
@@ -412,7 +405,7 @@ mod tests {
                 machines.iter().zip(&verdicts).map(|((words, has_key, period), verdict)| {
                     MachineClaim {
                         verdict,
-                        current: report(words).agent.current,
+                        current: report(words).agent.checked_out,
                         has_key: *has_key,
                         since: time(period.start),
                         seen: time(period.end),
@@ -444,6 +437,7 @@ mod tests {
             (running(None, 3), 1, WaitState::Runs),
             (running(None, 3), 3, WaitState::Waiting),
             (node.clone(), 2, WaitState::Waiting),
+            (NodeStatus { update_failed: true, ..node.clone() }, 2, WaitState::Rejected),
             (running(Some(3), 3), 2, WaitState::Runs),
             (running(Some(3), 3), 3, WaitState::Rejected),
             (running(Some(3), 4), 3, WaitState::Waiting),
@@ -461,11 +455,9 @@ mod tests {
                 "old", "old-global", "committed", "unloaded", "unchecked", "unhealthy", "error", "edited", "differs",
                 "restart",
             ], 0..=3),
-            was_down: bool,
             age in 0_u64..1800,
         ) {
-            let mut report = report(&problems.join(" "));
-            report.agent.was_unhealthy = was_down;
+            let report = report(&problems.join(" "));
             let state = state(&report, &UNMANAGED, age);
             prop_assert_eq!(state == Ok, problems.is_empty() && age <= 900);
             if [Drift, Restart, Ok].contains(&state) {

@@ -8,6 +8,7 @@ use ecconfigd_momentum::config::{
     Diagnostic, OptionAssignment, ParseError, Scope, Span, Stanza, Statement, Value, Word, decode,
     parse_strict,
 };
+use ecconfigd_momentum::is_node_name;
 
 use crate::declaration::{Declared, invalid, text};
 use crate::rule_warnings::RuleSource;
@@ -308,17 +309,18 @@ impl Reader<'_> {
         }
     }
 
-    /// Rejects a wave that is neither a percentage nor a group. It would be empty, so the next would start immediately.
+    /// Rejects a wave that is not a percentage, a group or a node name.
     fn require_groups(&mut self, settings: &Settings) {
         let groups: HashSet<&str> = settings.groups.iter().map(|(name, _)| name.as_str()).collect();
         for wave in self.file.stanzas("rollout").flat_map(|rollout| items(rollout, "waves")) {
             if let Some(word) = text(wave)
                 && wave_percent(word).is_none()
+                && !is_node_name(word)
                 && !groups.contains(word)
             {
                 let word = format!("{word:.MAX_QUOTED$}");
                 let help = format!(
-                    "use a percentage such as \"10%\", or add \
+                    "use the name of a node, a percentage such as \"10%\", or add \
                      `group {word:?} {{ nodes = ( \"NAME\" ) }}`"
                 );
                 self.errors.push(
@@ -573,7 +575,7 @@ mod tests {
         ] {
             assert!(error(text).contains(expected), "{text}: {}", error(text));
         }
-        for wave in ["canary", "0%", "101%", "x%"] {
+        for wave in ["test-*", "0%", "101%", "x%"] {
             let error = error(&format!("rollout {{ waves = ( \"{wave}\" ) }}"));
             assert!(error.contains(&format!("undefined group \"{wave}\"")), "{error}");
         }

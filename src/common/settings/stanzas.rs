@@ -273,10 +273,11 @@ stanza! {
     /// `rollout ["SUBCLUSTER"] { ... }` rolls out new revisions [in waves](rollouts.md).
     "rollout" => RolloutSettings {
         /// The waves, in order. The remaining nodes update last. Without waves, all nodes update together.
-        "waves" => waves: Arc<[String]> = texts("group names and percentages, such as \"10%\""),
-        /// The bake time: how long to monitor a wave's health after all of its nodes have applied the release.
+        "waves" => waves: Arc<[String]> = texts("names of nodes or groups, and percentages, such as \"10%\""),
+        /// The bake time: how long a mail server must stay healthy with a release before its node confirms it.
+        /// Without waves, and for urgent changes, it is at most 30 seconds.
         "bake" => bake: u32 = Seconds { from: 0, to: MAX_BAKE, default: 300 },
-        /// How many nodes may fail before the rollout stops.
+        /// How many nodes may fail before a rollout in waves stops.
         "max_failed" => max_failed: u32 = Integer { from: 0, to: 20_000, default: 0 },
         /// How many nodes of a wave may update at the same time.
         "at_once" => at_once: u32 = Integer { from: 1, to: 20_000, default: 20 },

@@ -12,7 +12,6 @@ use ecconfigd_base::layout::Layout;
 use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::print;
 use ecconfigd_base::time::format_utc;
-use ecconfigd_momentum::GLOBAL;
 use ecconfigd_replication::check_key_file;
 use nix::unistd::geteuid;
 
@@ -182,16 +181,18 @@ fn warn_of_pending_changes(layout: &Layout) {
     let Ok(Some(state)) = ecconfigd_replication::read_state_file(&layout.initial_state()) else {
         return;
     };
-    let rollout = |name: &str| state.overrides_of(name).rollout.unwrap_or_default();
     for name in state.subcluster_names() {
-        if name != GLOBAL && rollout(name).has_pending_changes(&rollout(GLOBAL)) {
+        let rollout = state.overrides_of(name).rollout;
+        if rollout
+            .is_some_and(|rollout| rollout.stop().is_none() && rollout.released() != rollout.newest)
+        {
             print::warning(
                 Message::new(format!(
-                    "the rollout of {name} will be paused, because it may have stopped after the \
+                    "the rollout of {name} will be stopped, because it may have failed after the \
                      backup"
                 ))
                 .hint(format!(
-                    "to resume or abort it, start the server and run `eccfg rollout --subcluster \
+                    "to retry or revert it, start the server and run `eccfg rollout --subcluster \
                      {name}`"
                 )),
             );

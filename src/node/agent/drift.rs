@@ -10,6 +10,7 @@ use ecconfigd_base::time::{timed, unix_now};
 use ecconfigd_base::{files, secret_path};
 use ecconfigd_client::{RedactedFile, Remote};
 use ecconfigd_evaluate::NodeProfile;
+use ecconfigd_fleet::node::NodeMemory;
 use ecconfigd_git::diff::Diff;
 use ecconfigd_momentum::include_path::{IncludeTarget, WORKING_COPY};
 use ecconfigd_validation::{EDITS_FILE, drifted_options};
@@ -20,7 +21,6 @@ use super::redaction::load_redactor;
 use super::report::known_name;
 use super::state::{AgentState, checked_out_commits};
 use crate::mail_server::console::record_path;
-use crate::mail_server::reload::{clear_pending_reload, schedule_reload};
 use crate::node::profile::{ignored_variables, own_profile};
 use crate::{AgentEvent, Context, Error, lock};
 
@@ -223,8 +223,8 @@ fn committed_target(working_copy: &WorkingCopy, path: &str) -> Option<IncludeTar
 }
 
 /// Restores modified and deleted files, saving a backup next to each. Added files are left alone. Does nothing if any
-/// of the files was modified within `quiet_time`, since someone may still be editing. If `reloads` is set, schedules a
-/// reload.
+/// of the files was modified within `quiet_time`, since someone may still be editing, or if the bootstrap has found
+/// the edits, since they are then the mail server's own configuration.
 ///
 /// # Errors
 /// If the tree or a repository cannot be read or changed. The other files are still restored.
@@ -232,9 +232,9 @@ pub fn restore_files(
     context: Context<'_>,
     working_copy: &WorkingCopy,
     quiet_time: Duration,
-    reloads: bool,
 ) -> Result<(), Error> {
-    if undoable_changes(working_copy)?.is_empty() {
+    let state = &working_copy.paths.state;
+    if undoable_changes(working_copy)?.is_empty() || AgentState::load(state).has_found_edits {
         return Ok(());
     }
     let Some((lock, working_copy)) = lock::acquire_unless_busy(context, lock::IfLocked::Skip)?
@@ -249,20 +249,20 @@ pub fn restore_files(
         return Ok(());
     }
 
-    // Stored first, or a crash would leave the mail server on edits that are no longer in the files.
-    let must_schedule_reload =
-        reloads && !AgentState::load(&working_copy.paths.state).memory.reload_pending;
-    if must_schedule_reload {
-        schedule_reload(&working_copy.paths)?;
-    }
     let undone = changes.iter().map(|change| undo(context, &lock, &working_copy, change));
     let undone: Vec<Result<(), Error>> = undone.collect();
-
     // A lasting failure must not reload the mail server at every pull.
-    if must_schedule_reload && undone.iter().all(Result::is_err) {
-        clear_pending_reload(&working_copy.paths)?;
+    if undone.iter().any(Result::is_ok) {
+        record_discarded_edits(&working_copy, &lock);
     }
     undone.into_iter().collect()
+}
+
+/// Has the node load its files once they have no edits, because somebody may have had the mail server load those.
+pub fn record_discarded_edits(working_copy: &WorkingCopy, _lock: &WorkingCopyLock) {
+    AgentState::update_if_possible(&working_copy.paths.state, |record| {
+        record.memory.iter_mut().for_each(NodeMemory::record_write);
+    });
 }
 
 /// Saves a backup of one changed file, restores its committed version, and notifies the user.

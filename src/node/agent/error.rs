@@ -3,13 +3,14 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use ecconfigd_api::NodeFailure;
 use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::system_error::explain;
 use ecconfigd_client as client;
 use ecconfigd_momentum::Address;
 use ecconfigd_worktree::{self as worktree, TreeRejection};
 
-use super::rejection::{UpdateRejection, failure_of};
+use super::rejection::UpdateRejection;
 use crate::mail_server::reload::ReloadError;
 
 /// A failure of the agent. Its `Display` is the message without the hints.
@@ -23,8 +24,8 @@ pub enum Error {
         server: Address,
         subcluster: String,
     },
-    /// Names the release whose trial was interrupted.
-    Deferred(String),
+    /// An automatic update has to wait until the local edits are gone.
+    Postponed,
     InvalidEnvironment {
         file: PathBuf,
         line: usize,
@@ -43,7 +44,8 @@ pub enum Error {
         is_repeat: bool,
     },
     WouldBeRejected(TreeRejection),
-    StableRejected(TreeRejection),
+    /// Uncommitted edits keep the node from its assigned release.
+    FailingEdits(Box<NodeFailure>),
     /// A failure of the [`AgentHost`](super::AgentHost) that has no variant here, such as a missing password.
     /// The agent passes it on without a retry.
     Host {
@@ -66,11 +68,9 @@ impl ToMessage for Error {
                 "if this is expected, for example after restoring a backup, run `eccfg pull \
                  --allow-older`",
             ),
-            Self::Deferred(release) => {
-                Message::new(format!("{release} was interrupted before it passed its health check"))
-                    .note("it will be tried again once the mail server is healthy")
-                    .hint("to try it again now, run `eccfg pull --retry`")
-            }
+            Self::Postponed => Message::new(
+                "there are uncommitted changes, and cluster.boot has autoupdate=ifunchanged",
+            ),
             Self::InvalidEnvironment { file, line, problem } => {
                 Message::new(format!("{}: line {line}: {problem}", file.display()))
                     .note("updates are blocked, because this line may affect an ECCFG_ variable")
@@ -85,13 +85,14 @@ impl ToMessage for Error {
             Self::Rejected { rejection, .. } => rejection.to_message(),
             Self::WouldBeRejected(rejection) => {
                 Message::new("the new files would fail the configuration check")
-                    .quote(failure_of(rejection).details())
+                    .quote(rejection.0.details())
             }
-            Self::StableRejected(rejection) => Message::new(
-                "the last good revision now fails the configuration check on this node",
+            Self::FailingEdits(failure) => Message::new(
+                "pull aborted: the configuration check fails with the uncommitted edits",
             )
-            .quote(failure_of(rejection).details())
-            .hint("to see the local edits, run `eccfg diff`"),
+            .quote(failure.details())
+            .hint("to see the edits, run `eccfg diff`")
+            .hint("to discard those to a file, run `eccfg revert FILE`"),
             Self::Host { message, .. } => message.clone(),
         }
     }

@@ -26,10 +26,12 @@ pub enum AgentEvent<'a> {
     Reconnected(&'a Address),
     /// The node moves to a revision that does not follow its own.
     SwitchingToOlder { subcluster: &'a str, server: &'a Address, copy: &'a Path },
-    /// The node leaves a release whose rollout was stopped.
-    RevertingStoppedRollout { subcluster: &'a str },
-    /// A stop holds back revisions that are newer than the node's.
+    /// The node returns to an earlier revision of `subcluster`, because the rollout of its `own` one has ended.
+    RevertingStoppedRollout { subcluster: &'a str, own: &'a str },
+    /// A revision that is newer than the node's was stopped.
     HeldBack { subcluster: &'a str },
+    /// The assigned release is the packaged templates, so the node keeps its files.
+    TemplatesNotLoaded,
     /// The node is held, and so gets no newer revisions.
     NodeHeld,
     /// The files of a release have been checked out.
@@ -42,7 +44,7 @@ pub enum AgentEvent<'a> {
     Conflicts(&'a [MergeConflict]),
     /// Edits that were made during an update could not be merged, and were saved at these paths.
     EditsSetAside(&'a [Vec<u8>]),
-    /// A revert has taken local edits out of the tree, because they blocked it or kept the mail server unhealthy.
+    /// A revert has taken local edits out of the tree, because they conflict with it or may have failed.
     UntestedEditsSetAside(&'a SavedEdits),
     /// These files did not match their secrets, and were rewritten.
     PlaintextsRepaired(&'a [Vec<u8>]),
@@ -54,14 +56,12 @@ pub enum AgentEvent<'a> {
     RunningNotCompared,
     /// An update that was interrupted before it passed its checks has been reverted.
     InterruptedUpdateReverted,
-    /// After that, the mail server could not be asked to reload.
-    RecoveryReloadFailed(&'a Error),
-    /// The mail server failed to reload the previous files after a revert.
-    RevertReloadFailed(&'a NodeFailure),
+    /// The mail server has failed with new local edits, which were tried before the next release.
+    EditsFailed(&'a NodeFailure),
+    /// A tree has passed its trial, but the node cannot keep a copy to revert to.
+    NoSnapshot(&'a Error),
     /// The mail server has to reload, but its console is not installed and `variable` is not set.
     NoReloadCommand { variable: &'a str },
-    /// The update of another working copy does not reload, because the node's own files must not be loaded.
-    ReloadWithheld,
     /// The mail server is about to be reloaded a second time, for a listener that has moved.
     ReloadingAgain,
     /// The console has neither confirmed nor rejected a reload, with this answer. Reported once for each answer.
@@ -72,20 +72,16 @@ pub enum AgentEvent<'a> {
     Restarting,
     /// The first load has failed, so the restore command runs.
     Restoring,
-    /// The restore command has failed.
-    RestoreFailed(&'a NodeFailure),
     /// A change takes effect only after a restart of the mail server.
     RestartNeeded { reason: &'a str },
     /// It could not be determined whether a change needs a restart.
     RestartUnknown(&'a Error),
-    /// A pending restart could not be stored for the reports.
-    RestartNotRecorded(&'a Error),
     /// The mail server is not healthy yet after it has loaded the files.
     WaitingForHealth { time_limit: Duration },
     /// A mail server that was healthy has failed its health check, and no release is at fault.
     Unhealthy(&'a NodeFailure),
-    /// The update gets no trial, because the mail server is already unhealthy.
-    UnhealthyBeforeUpdate(&'a NodeFailure),
+    /// A health check has failed, and the update waits until the mail server is healthy or the `confirm` time ends.
+    HealthUndecided,
     /// These checks of the SMTP probe already fail, so they are not part of the trial.
     ProbeFailedBeforeUpdate(&'a [String]),
     /// The hook has failed in an update that ends with a more important error.
@@ -98,8 +94,6 @@ pub enum AgentEvent<'a> {
     VariableMayBeHidden { name: &'a str, line: usize },
     /// An error after which the agent continues.
     Failed(&'a Error),
-    /// A release has failed, and so has the one that the node then turned to.
-    FailedEarlier(&'a Error),
     /// A release has failed for the first time. The update also returns this error, but later automatic ones do not.
     Rejected(&'a Error),
     /// In a preview: what a pull would do to the files.

@@ -23,7 +23,7 @@ pub fn poll_heads(
     working_copy: &WorkingCopy,
     etag: Option<&str>,
     wait: Duration,
-    skips_waves: bool,
+    joins_wave: bool,
 ) -> Result<HeadsResponse, Error> {
     let names = working_copy.subclusters();
     let node = own_name(context, working_copy)?;
@@ -37,7 +37,7 @@ pub fn poll_heads(
         wait,
         report: report.as_ref(),
         node: node.as_deref(),
-        wants_newest: skips_waves,
+        joins_wave,
     };
     timed(format_args!("poll {}", names.join(" and ")), || Ok(remote.poll_heads(&query)?))
 }
@@ -47,11 +47,11 @@ pub fn confirmed_heads(
     context: Context<'_>,
     remote: &mut Remote,
     working_copy: &WorkingCopy,
-    skips_waves: bool,
+    joins_wave: bool,
 ) -> Result<Vec<SubclusterHead>, Error> {
     let names = working_copy.subclusters();
     Ok(match own_name(context, working_copy)? {
-        Some(node) => remote.confirmed_assignment(&names, &node, skips_waves)?,
+        Some(node) => remote.confirmed_assignment(&names, &node, joins_wave)?,
         None => remote.confirmed_subclusters(&names)?,
     })
 }
@@ -61,9 +61,9 @@ pub fn newest_heads(
     context: Context<'_>,
     remote: &mut Remote,
     working_copy: &WorkingCopy,
-    skips_waves: bool,
+    joins_wave: bool,
 ) -> Result<Vec<SubclusterHead>, Error> {
-    match poll_heads(context, remote, working_copy, None, Duration::ZERO, skips_waves)? {
+    match poll_heads(context, remote, working_copy, None, Duration::ZERO, joins_wave)? {
         HeadsResponse::Heads { heads, .. } => Ok(heads),
         HeadsResponse::Unchanged { .. } => Err(Error::refused(
             Message::new(format!(

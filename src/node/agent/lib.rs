@@ -6,7 +6,7 @@
 //! | `context`, `event`, `error` | what the agent needs from the program that runs it, and what it reports back |
 //! | `pull`, `preview`, `watch` | one update, its dry run, and an update for each new revision |
 //! | `heads`, `assignment`, `secrets` | poll the server, and fetch a release |
-//! | `update`, `run`, `lock` | carry out an update |
+//! | `update`, `checkout`, `run`, `lock` | carry out an update |
 //! | `monitor` | check the mail server between updates, and revert without a server |
 //! | `mail_server`, `probe` | check the files, have them loaded, and test the result |
 //! | `report`, `drift`, `rejection`, `redaction` | what the node reports, without its secrets |
@@ -19,6 +19,7 @@
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
 mod assignment;
+mod checkout;
 mod context;
 pub mod doctor;
 mod drift;
@@ -43,7 +44,7 @@ mod watch;
 
 pub use assignment::{checked_out, commits_of};
 pub use context::{AgentHost, Context, Login};
-pub use drift::{compare_running, expire_scan};
+pub use drift::{compare_running, expire_scan, record_discarded_edits};
 pub use error::Error;
 pub use event::AgentEvent;
 pub use heads::{fetch_commit, fetch_newest, fetch_upstream, head_release, request_heads};
@@ -63,6 +64,6 @@ pub use report::{
     configured_name, is_node_working_copy, is_watch_running, known_name, report_end_of_conflict,
     report_status, send_report,
 };
-pub use state::AgentState;
+pub use state::{AgentState, first_contact};
 pub use update::UpdateMode;
 pub use watch::{NewHost, Shutdown, jitter, watch};

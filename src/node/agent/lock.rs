@@ -1,9 +1,15 @@
 //! Locks the working copy. Whoever takes the lock first recovers from any interrupted command.
 
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
 use ecconfigd_worktree::{SavedProposal, WorkingCopy, WorkingCopyLock, WorkingCopyPaths};
 
 use super::{AgentEvent, Context, Error};
-use crate::mail_server::reload;
+
+/// The node records each health check under the lock, which is not worth a message or a skipped update.
+const BRIEF_WAIT: Duration = Duration::from_millis(200);
+const RETRY_INTERVAL: Duration = Duration::from_millis(10);
 
 /// What to do if another eccfg holds the lock.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -64,7 +70,13 @@ fn take(
     paths: &WorkingCopyPaths,
     if_locked: IfLocked,
 ) -> Result<Option<WorkingCopyLock>, Error> {
-    match WorkingCopyLock::try_acquire(paths)? {
+    let start = Instant::now();
+    let mut lock = WorkingCopyLock::try_acquire(paths)?;
+    while lock.is_none() && start.elapsed() < BRIEF_WAIT {
+        sleep(RETRY_INTERVAL);
+        lock = WorkingCopyLock::try_acquire(paths)?;
+    }
+    match lock {
         Some(lock) => Ok(Some(lock)),
         None if if_locked == IfLocked::Skip => {
             context.emit(AgentEvent::SkippedWhileLocked);
@@ -86,7 +98,7 @@ pub fn recover(
     let recovered = working_copy.updater(lock).recover()?;
     context.emit(AgentEvent::EditsSetAside(&recovered.set_aside));
     if recovered.has_reverted {
-        reload::recover_from_interrupted_trial(context, working_copy);
+        context.emit(AgentEvent::InterruptedUpdateReverted);
     }
     context.host.reset_proposed(lock, working_copy)
 }

@@ -1,135 +1,170 @@
-//! Checks the mail server between updates, and reverts without waiting for a server.
+//! Checks the mail server, and reverts between updates without waiting for a server.
 //!
-//! The checks take no lock. Only if their result differs from the stored one does a run with the last assignment follow.
-//!
-//! A release is *unproven* until its rollout has made it stable. `watched_until` is set while the node runs one.
+//! The checks take no lock. Only if their result changes the node's memory does a run follow.
 
 use std::time::Duration;
 
-use ecconfigd_api::{NodeFailure, NodeHealth};
-use ecconfigd_momentum::AutoUpdate;
+use ecconfigd_api::{NodeFailure, NodeHealth, UpdateMethod};
+use ecconfigd_fleet::node::NodeMemory;
 use ecconfigd_worktree::WorkingCopyLock;
 
-use crate::assignment::ServerAssignment;
+use crate::assignment::checked_out;
 use crate::mail_server::confirm::{MailServer, health_age};
 use crate::mail_server::reload;
-use crate::node::moment::Moment;
-use crate::probe::{NodeProbe, verify_again};
+use crate::node::moment;
+use crate::probe::{own_rules, verify_again};
 use crate::report::report_status;
 use crate::state::AgentState;
-use crate::update::{OlderRevision, Update, UpdateMode};
+use crate::update::{Update, UpdateMode, UpdateResult};
 use crate::{Context, Error, lock, run};
 
-/// A reason for a run: the health has changed, or a trial or a revert is unfinished.
+/// The result of one health check, and of the SMTP probe if that goes on after the trial.
+pub enum HealthCheck {
+    /// Also the result on a node without a mail server.
+    Passed,
+    Failed(Box<NodeFailure>),
+    /// The mail server is healthy, but a check of the probe that passed before the release no longer does.
+    ProbeFailed(Box<NodeFailure>),
+}
+
+impl HealthCheck {
+    /// Runs the health check and then the probe.
+    pub fn run(context: Context<'_>, state: &AgentState) -> Self {
+        match Self::without_probe(context) {
+            Self::Passed => Self::of_probe(context, state).unwrap_or(Self::Passed),
+            failed => failed,
+        }
+    }
+
+    fn without_probe(context: Context<'_>) -> Self {
+        // The run reports an invalid `environment` file.
+        let mail_server = MailServer::of(context).ok().flatten();
+        let mail_server = mail_server.filter(|_| reload::is_enabled(context).unwrap_or(false));
+        match mail_server.map(|mail_server| mail_server.check_health()) {
+            Some(Err(failure)) => Self::Failed(failure),
+            _ => Self::Passed,
+        }
+    }
+
+    /// Repeats the SMTP checks that passed before the candidate of a wave. `None` unless they now fail.
+    fn of_probe(context: Context<'_>, state: &AgentState) -> Option<Self> {
+        let memory = state.memory.as_ref()?;
+        let mut baseline = state.probe_guard.as_deref()?.clone();
+        if !memory.is_watching() || !memory.assignment().is_in_wave {
+            return None;
+        }
+        // An edit of `ECCFG_PROBE` must not wait for the next update.
+        baseline.follow_rules(&own_rules(context, memory.assignment()).ok()??);
+        let failure = verify_again(context, &baseline).err()?;
+        // The ports of a mail server that is restarting are closed too, and that has the `confirm` time.
+        Some(match Self::without_probe(context) {
+            Self::Passed => Self::ProbeFailed(failure),
+            failed => failed,
+        })
+    }
+
+    /// Whether recording this result would leave `state` as it is.
+    pub fn changes_nothing(&self, state: &AgentState) -> bool {
+        let mut after = state.memory.clone();
+        if let Some(memory) = &mut after {
+            memory.record_health(matches!(self, Self::Passed), moment::since_boot());
+        }
+        after == state.memory
+            && state.boot == moment::boot()
+            && !matches!(self, Self::ProbeFailed(_))
+    }
+}
+
+/// A reason for a run without a server.
 pub struct Finding {
-    failure: Option<Box<NodeFailure>>,
-    /// The state before the check started.
-    state: AgentState,
+    check: HealthCheck,
+    /// The memory before the check started.
+    memory: NodeMemory,
 }
 
-/// Runs the health check if the release is unproven, or if the last check is at least `max_age` old. Returns a
-/// finding if the health has changed. An unfinished trial or revert is a finding too, without a check.
-pub fn check_health(context: Context<'_>, max_age: Duration) -> Option<Finding> {
+/// Runs the health check if one is due. Returns a finding if its result is news, or a revert is unfinished.
+pub fn check_health(context: Context<'_>) -> Option<Finding> {
     let state = monitored_state(context)?;
-    let memory = &state.memory;
-    let is_recent = health_age(context).is_some_and(|age| age < max_age);
-    let needs_frequent_checks = state.watched_until.is_some() && !memory.is_recovering;
-    if is_recent && !needs_frequent_checks {
+    let memory = state.memory.clone()?;
+    if !memory.is_check_due(health_age(context).unwrap_or(Duration::MAX), moment::since_boot()) {
         return None;
     }
-    if memory.trial.is_some() || memory.is_recovering {
-        return Some(Finding { failure: None, state });
-    }
-    // After the bake time, only a server knows whether the release has become stable.
-    if memory.reload_pending || state.watched_until.as_ref().is_some_and(Moment::has_passed) {
-        return None;
-    }
-
-    let failure = MailServer::of(context).ok()??.check_health().err();
-    let health = if failure.is_some() { NodeHealth::Unhealthy } else { NodeHealth::Healthy };
-    if health == memory.health {
-        return None;
-    }
-    Finding { failure, state }.unless_outdated(context)
+    let check = HealthCheck::without_probe(context);
+    (!check.changes_nothing(&state) || memory.is_reverting()).then_some(Finding { check, memory })
 }
 
-/// Repeats the SMTP checks that passed before the current unproven release. Returns a finding if they now fail.
+/// Runs the SMTP probe if the node is in a wave. Returns a finding if it fails.
 pub fn probe(context: Context<'_>) -> Option<Finding> {
-    let state = stored_state(context)?;
-    let memory = &state.memory;
-    let guard =
-        state.probe_guard.as_ref().filter(|guard| memory.installed == Some(guard.release))?;
-    let is_running = !memory.reload_pending && memory.health == NodeHealth::Healthy;
-    if !is_running || state.watched_until.as_ref()?.has_passed() {
+    let state = AgentState::load(&context.host.working_copy_paths().ok()?.state);
+    if state.memory.as_ref()?.health() != NodeHealth::Healthy {
         return None;
     }
-    if !is_monitored(context, &state) {
-        return None;
+    let check = HealthCheck::of_probe(context, &state)?;
+    Some(Finding { check, memory: state.memory? })
+}
+
+/// Checks the mail server and reverts if necessary, when no server can be reached.
+///
+/// # Errors
+/// As for [`Finding::act`].
+pub fn check_without_server(context: Context<'_>, mode: UpdateMode) -> Result<UpdateResult, Error> {
+    let Some(state) = monitored_state(context) else { return Ok(UpdateResult::UpToDate) };
+    let check = HealthCheck::run(context, &state);
+    let is_news = !check.changes_nothing(&state);
+    match state.memory {
+        Some(memory) if is_news || !memory.is_at_rest() => {
+            Finding { check, memory }.act(context, mode)
+        }
+        _ => Ok(UpdateResult::UpToDate),
     }
-    // An edit of `ECCFG_PROBE` must not wait for the next update.
-    let rules = NodeProbe::of(context).ok()?.apply(state.probe_rules.as_ref()?)?;
-    let mut baseline = guard.baseline.clone();
-    baseline.follow_rules(&rules);
-    let failure = verify_again(context, &baseline).err()?;
-    Finding { failure: Some(failure), state }.unless_outdated(context)
 }
 
-fn stored_state(context: Context<'_>) -> Option<AgentState> {
-    Some(AgentState::load(&context.host.working_copy_paths().ok()?.state))
-}
-
+/// The state of a node that reloads a mail server.
 fn monitored_state(context: Context<'_>) -> Option<AgentState> {
-    stored_state(context).filter(|state| is_monitored(context, state))
-}
-
-/// Whether the node takes automatic updates, and these reload a mail server.
-fn is_monitored(context: Context<'_>, state: &AgentState) -> bool {
-    let Ok(boot) = context.cluster_boot() else { return false };
-    let is_manual = boot.is_some_and(|boot| boot.autoupdate == AutoUpdate::Never);
-    state.assignment.is_some() && !is_manual && reload::is_enabled(context).unwrap_or(false)
+    let paths = context.host.working_copy_paths().ok()?;
+    reload::is_enabled(context).ok()?.then(|| AgentState::load(&paths.state))
 }
 
 impl Finding {
-    /// Drops this finding if an update has changed the state since the check began. That update may have caused the
-    /// result, and runs the checks itself.
-    fn unless_outdated(self, context: Context<'_>) -> Option<Self> {
-        let state = monitored_state(context)?;
-        let is_current =
-            state.memory == self.state.memory && state.probe_guard == self.state.probe_guard;
-        is_current.then_some(self)
-    }
-
-    /// Records the health, reverts if necessary, and reports the result. Does nothing while another eccfg is at work.
+    /// Records the health, reverts if necessary, and reports the result. Does nothing while another eccfg is at work,
+    /// and does not revert if cluster.boot forbids an update in this `mode`.
     ///
     /// # Errors
     /// [`Error::Rejected`], which describes a revert, or whatever prevents one.
-    pub fn act(self, context: Context<'_>) -> Result<(), Error> {
-        let mode = UpdateMode { is_automatic: true, ..UpdateMode::default() };
-        let Some(update) = Update::prepare(context, mode)? else { return Ok(()) };
+    pub fn act(self, context: Context<'_>, mode: UpdateMode) -> Result<UpdateResult, Error> {
+        let update = Update::new(context, mode)?;
         let paths = context.host.working_copy_paths()?;
-        let Some(lock) = WorkingCopyLock::try_acquire(&paths)? else { return Ok(()) };
+        let Some(lock) = WorkingCopyLock::try_acquire(&paths)? else {
+            return Ok(UpdateResult::Postponed);
+        };
+        // An update since the check began may have caused its result, and has run its own.
+        let state = AgentState::load(&paths.state);
+        let Some(before) =
+            state.memory.filter(|memory| memory.differs_only_in_health(&self.memory))
+        else {
+            return Ok(UpdateResult::Postponed);
+        };
 
-        // Tested again under the lock, or the failure of one release could revert the next.
-        let Some(Self { failure, state }) = self.unless_outdated(context) else { return Ok(()) };
-        let Some(assignment) = state.assignment else { return Ok(()) };
         let mut working_copy = context.host.open_working_copy()?;
         lock::recover(context, &lock, &mut working_copy)?;
+        let result = run::execute(&update, None, &mut working_copy, &lock, self.check);
+        drop(lock);
 
-        update.known_failure.set(failure);
-        let response = ServerAssignment::remembered(*assignment);
-        let state = AgentState::load_for_update(&paths.state)?;
-        let result = run::execute(
-            &update,
-            None,
-            &mut working_copy,
-            &mut Some(lock),
-            &response,
-            OlderRevision::Rejected,
-            state,
-        );
-        if let Err(error) = report_status(context, &working_copy) {
+        // The servers need not hear of each second of the bake time.
+        let release = checked_out(&working_copy)?;
+        let news = |memory: &NodeMemory| {
+            let mut report = memory.report(release, true, false, UpdateMethod::Watch);
+            report.healthy_for = u32::from(report.healthy_for >= memory.assignment().bake);
+            report
+        };
+        let after = AgentState::load(&paths.state).memory;
+        let is_news =
+            after.as_ref().map(news) != Some(news(&before)) || state.boot != moment::boot();
+        if (result.is_err() || is_news)
+            && let Err(error) = report_status(context, &working_copy)
+        {
             tracing::debug!("cannot report the node's health: {error}");
         }
-        result.map(drop)
+        result
     }
 }

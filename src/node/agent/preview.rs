@@ -1,19 +1,17 @@
 //! `eccfg pull --dry-run`: previews the changes that a pull would make.
 
-use ecconfigd_api::AssignmentKind;
+use ecconfigd_api::ReleaseId;
 use ecconfigd_worktree::{
-    BOOT, FileStatus, MergeStrategy, UpdatePlan, UpdatedFiles, WorkingCopy, WorkingCopyLock,
+    BOOT, MergeStrategy, UpdatePlan, UpdatedFiles, WorkingCopy, WorkingCopyLock,
 };
-use git2::Oid;
 
-use super::assignment::commits_of;
+use super::assignment::{checked_out, commits_of};
 use super::heads::{fetch_commit, head_release, request_heads};
-use super::report::{node_name, own_name};
+use super::report::own_name;
 use super::secrets;
 use super::update::follow_cluster_boot;
 use crate::mail_server::check::TreeCheck;
 use crate::mail_server::restart;
-use crate::node::moment::Moment;
 use crate::{AgentEvent, Context, Error, Login, lock};
 
 /// Reports the files that a pull would change, the result of the configuration check, and any changes that would need
@@ -26,12 +24,11 @@ pub fn preview_pull(context: Context<'_>, strategy: MergeStrategy) -> Result<boo
     let (lock, mut working_copy) = lock::acquire(context)?;
     working_copy.ensure_no_conflicts()?;
     follow_cluster_boot(context, context.cluster_boot()?.as_ref(), &mut working_copy)?;
-    let targets = fetch_targets(context, &lock, &working_copy)?;
+    let release = fetch_target(context, &lock, &working_copy)?;
 
-    let plan = working_copy.plan(&targets, strategy)?;
+    let plan = working_copy.plan(&commits_of(&working_copy, release), strategy)?;
     let files = plan.file_statuses(&working_copy);
     let changes_files = !files.is_empty();
-    let new_directory = added_node_directory(context, &working_copy, &files)?;
     let files = &UpdatedFiles { files, ..Default::default() };
     context.emit(AgentEvent::WouldUpdate { files, conflicts: &plan.conflicts });
     if !plan.conflicts.is_empty() {
@@ -48,35 +45,16 @@ pub fn preview_pull(context: Context<'_>, strategy: MergeStrategy) -> Result<boo
     }
 
     check(context, &lock, &mut working_copy, &plan)?;
-    let before: Vec<Oid> = working_copy.heads()?.into_iter().flatten().collect();
-    let change =
-        restart::FileChange { before, after: targets, new_directory, moment: Moment::now() };
-    restart::preview(context, &working_copy, &change);
+    restart::preview(context, &working_copy, release)?;
     Ok(true)
 }
 
-/// This node's own directory, if the changes to `files` would create it. The mail server finds it only at a restart.
-fn added_node_directory(
-    context: Context<'_>,
-    working_copy: &WorkingCopy,
-    files: &[(FileStatus, Vec<u8>)],
-) -> Result<Option<String>, Error> {
-    // A node without a valid name gets the empty path, which is the root of the working copy.
-    let node = node_name(context)?.unwrap_or_default();
-    let is_in_node_directory = |path: &[u8]| {
-        node.is_empty() || path.split(|&byte| byte == b'/').next() == Some(node.as_bytes())
-    };
-    let adds_directory = !working_copy.exists(node.as_bytes())
-        && files.iter().any(|(_, path)| is_in_node_directory(path));
-    Ok(adds_directory.then_some(node))
-}
-
-/// Fetches the newest revisions, or those of a hold, with their secrets, and returns one commit for each checkout.
-fn fetch_targets(
+/// Fetches the newest release with its secrets. A held node keeps its own.
+fn fetch_target(
     context: Context<'_>,
     lock: &WorkingCopyLock,
     working_copy: &WorkingCopy,
-) -> Result<Vec<Oid>, Error> {
+) -> Result<ReleaseId, Error> {
     let servers = context.host.servers(working_copy)?;
     // The request only selects a server that responds and has the subcluster.
     let mut remote = context.host.with_failover(&servers, Login::Reader, &mut |remote| {
@@ -89,21 +67,20 @@ fn fetch_targets(
         None => Vec::new(),
     };
     let assignment = assigned.iter().find_map(|head| head.assignment.as_ref());
-    let heads = if assignment.is_some_and(|assignment| assignment.kind == AssignmentKind::Held) {
+    if assignment.is_some_and(|assignment| assignment.is_held) {
         context.emit(AgentEvent::NodeHeld);
-        assigned
-    } else {
-        request_heads(&mut remote, &names)?
-    };
-    let release = head_release(working_copy, remote.address(), &heads)?;
+        return checked_out(working_copy);
+    }
+    let heads = request_heads(&mut remote, &names)?;
+    let release = head_release(working_copy, remote.address(), &heads)?.id();
 
-    let targets = commits_of(working_copy, release.id());
+    let targets = commits_of(working_copy, release);
     for (checkout, &commit) in working_copy.checkouts.iter().zip(&targets) {
         fetch_commit(context, &mut remote, checkout, commit)?;
     }
     let needed = secrets::needed_for(context, working_copy, &targets)?;
     secrets::fetch(context, &mut remote, lock, working_copy, &needed)?;
-    Ok(targets)
+    Ok(release)
 }
 
 /// Runs the configuration check, if it can work on files that are not installed.

@@ -1,5 +1,6 @@
 //! Tries the node's servers in order until one can serve the pull.
 
+use std::thread::sleep;
 use std::time::Duration;
 
 use ecconfigd_client::Remote;
@@ -15,6 +16,9 @@ use crate::mail_server::traffic::MailCounters;
 use crate::node::identity::NodeIdentity;
 use crate::{AgentEvent, Context, Error, Login};
 
+/// The time between updates while the health checks are failing.
+pub const WAITING_INTERVAL: Duration = Duration::from_secs(1);
+
 /// Updates the working copy from the first server that can serve it. The node moves to an older revision only if no
 /// server has its current one, and then only with `--allow-older` or, in an automatic update, when a majority of the
 /// cluster has nothing newer. The same applies to an assignment that is older than one that the node has seen.
@@ -29,9 +33,9 @@ pub fn pull(context: Context<'_>, mode: UpdateMode) -> Result<(), Error> {
     let Err(error) = result else { return Ok(()) };
 
     // A bad release must not stay live because it has cut the node off, or has made the update fail.
-    if mode.is_automatic
-        && may_have_prevented_checks(&error)
-        && let Err(rejection) = check_without_server(context)
+    if may_have_prevented_checks(&error)
+        && let Err(rejection) =
+            until_decided(context, || monitor::check_without_server(context, mode))
         && rejection.to_string() != error.to_string()
     {
         context.emit(AgentEvent::Failed(&error));
@@ -52,12 +56,20 @@ fn may_have_prevented_checks(error: &Error) -> bool {
     )
 }
 
-/// Checks the mail server, and reverts if necessary.
-fn check_without_server(context: Context<'_>) -> Result<(), Error> {
-    match monitor::check_health(context, Duration::ZERO).or_else(|| monitor::probe(context)) {
-        Some(finding) => finding.act(context),
-        None => Ok(()),
+/// Repeats `update` while the mail server is neither healthy nor unhealthy, which takes at most the `confirm` time.
+fn until_decided(
+    context: Context<'_>,
+    mut update: impl FnMut() -> Result<UpdateResult, Error>,
+) -> Result<UpdateResult, Error> {
+    let mut result = update()?;
+    if result == UpdateResult::Waiting {
+        context.emit(AgentEvent::HealthUndecided);
     }
+    while result == UpdateResult::Waiting {
+        sleep(WAITING_INTERVAL);
+        result = update()?;
+    }
+    Ok(result)
 }
 
 /// Tries each server in turn. If that ends with a revision older than the node's, tries them again, and accepts
@@ -113,14 +125,14 @@ fn pull_from(
     older: OlderRevision,
 ) -> Result<(), Error> {
     let context = update.context;
-    let heads = match older {
+    let mut heads = match older {
         // The update requests confirmed heads itself.
         OlderRevision::AcceptedIfConfirmed => None,
-        _ => Some(newest_heads(context, remote, working_copy, update.mode.skips_waves)?),
+        _ => Some(newest_heads(context, remote, working_copy, update.mode.joins_wave)?),
     };
     // Loaded after the poll, because building the report may change the state.
     let state_before = AgentState::load(&working_copy.paths.state);
-    let result = update.run(remote, working_copy, heads, older);
+    let result = until_decided(context, || update.run(remote, working_copy, heads.take(), older));
     let has_state_changed = AgentState::load(&working_copy.paths.state) != state_before;
     let has_done_nothing = matches!(
         result,

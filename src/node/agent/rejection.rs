@@ -1,10 +1,8 @@
 //! Explains a rejected update: which revisions failed, what the node runs now, and how to undo them.
 
-use ecconfigd_api::{AssignmentKind, FailureStage, NodeFailure, ReleaseId, SubclusterRevision};
+use ecconfigd_api::{FailureStage, NodeFailure, ReleaseId, SubclusterRevision};
 use ecconfigd_base::message::{Message, ToMessage};
-use ecconfigd_worktree::{
-    GLOBAL, RejectedBy, TreeRejection, WorkingCopy, first_parents, revisions,
-};
+use ecconfigd_worktree::{GLOBAL, WorkingCopy, first_parents, revisions};
 use git2::{Oid, Repository};
 
 use super::assignment::commits_of;
@@ -13,31 +11,24 @@ use super::assignment::commits_of;
 /// offline or held, and the other nodes have probably been running most of those revisions.
 const MAX_UNDONE: u64 = 3;
 
-/// The revisions of one subcluster that an update installs.
+/// The revisions that an update installs, for each subcluster whose files it changes.
 #[derive(Debug)]
-pub struct IncomingRevisions {
+pub struct IncomingRevisions(Vec<RevisionSpan>);
+
+#[derive(Debug)]
+struct RevisionSpan {
     newest: SubclusterRevision,
     /// The revision before the update. `None` if the update moves to an older revision or an unrelated history.
     previous: Option<SubclusterRevision>,
-    /// Whether a rollout is waiting for this node's result, so that a failure will probably stop it.
-    is_rolling_out: bool,
-    /// Whether the server may have later revisions that it has not assigned to this node.
-    may_have_successors: bool,
 }
 
 impl IncomingRevisions {
-    /// One element for each checkout whose files differ between the two releases. Checkouts that cannot be read
-    /// are left out, because the result only adds detail to another error.
-    pub fn between(
-        working_copy: &WorkingCopy,
-        before: ReleaseId,
-        after: ReleaseId,
-        kind: AssignmentKind,
-    ) -> Vec<Self> {
+    /// Checkouts that cannot be read are left out, because the result only adds detail to another error.
+    pub fn between(working_copy: &WorkingCopy, before: ReleaseId, after: ReleaseId) -> Self {
         let heads = commits_of(working_copy, before);
         let targets = commits_of(working_copy, after);
         let checkouts = working_copy.checkouts.iter().zip(heads).zip(targets);
-        let incoming = checkouts.filter_map(|((checkout, head), target)| {
+        let spans = checkouts.filter_map(|((checkout, head), target)| {
             let RevisionNumbers { newest, previous } =
                 revision_numbers(&checkout.repository, head, target)?;
             let subcluster = &checkout.subcluster;
@@ -45,34 +36,37 @@ impl IncomingRevisions {
                 subcluster: subcluster.clone(),
                 revision: number as u64,
             };
-            Some(Self {
-                newest: name(newest),
-                // After a switch to another subcluster, no particular revision is at fault.
-                previous: previous.filter(|_| !working_copy.is_moving()).map(name),
-                is_rolling_out: kind == AssignmentKind::Wave,
-                may_have_successors: !matches!(kind, AssignmentKind::Wave | AssignmentKind::Newest),
-            })
+            // After a switch to another subcluster, no particular revision is at fault.
+            let previous = previous.filter(|_| !working_copy.is_moving()).map(name);
+            Some(RevisionSpan { newest: name(newest), previous })
         });
-        incoming.collect()
+        Self(spans.collect())
+    }
+
+    /// The last revision of each subcluster.
+    pub fn newest(&self) -> Vec<SubclusterRevision> {
+        self.0.iter().map(|span| span.newest.clone()).collect()
     }
 
     /// Names the release, such as `revision 14`.
-    pub fn describe(incoming: &[Self]) -> String {
-        SubclusterRevision::describe(incoming.iter().map(|revisions| &revisions.newest))
+    pub fn describe(&self) -> String {
+        SubclusterRevision::describe(&self.newest())
             .unwrap_or_else(|| "the new revision".to_owned())
     }
+}
 
+impl RevisionSpan {
     fn count(&self) -> Option<u64> {
         Some(self.newest.revision - self.previous.as_ref()?.revision)
     }
 
     /// If several revisions arrived together, any of them may be at fault, so the command undoes them all. `None` if
-    /// it would undo too much.
-    fn undo_command(&self) -> Option<String> {
+    /// it would undo too much. Only a candidate is likely to be the latest revision.
+    fn undo_command(&self, is_candidate: bool) -> Option<String> {
         let option = if self.newest.subcluster == GLOBAL { "--global " } else { "" };
         match self.count()? {
             1 => Some(format!("`eccfg revert-revision {option}{}`", self.newest.revision)),
-            2..=MAX_UNDONE if !self.may_have_successors => {
+            2..=MAX_UNDONE if is_candidate => {
                 Some(format!("`eccfg rollback {option}{}`", self.previous.as_ref()?.revision))
             }
             _ => None,
@@ -110,25 +104,36 @@ fn revision_numbers(repository: &Repository, head: Oid, target: Oid) -> Option<R
 #[derive(Debug)]
 pub struct UpdateRejection {
     pub(crate) failure: NodeFailure,
-    rejected_by: RejectedBy,
-    incoming: Vec<IncomingRevisions>,
-    /// False if the node had no other release to revert to.
-    pub(crate) is_reverted: bool,
+    incoming: IncomingRevisions,
+    /// What the mail server has instead.
+    pub(crate) way_back: WayBack,
+    /// The node's subcluster, if the release is the candidate of its rollout.
+    pub(crate) rollout: Option<String>,
+}
+
+/// See [`UpdateRejection::way_back`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WayBack {
+    PreviousRevision,
+    /// `ECCFG_RESTORE` has run.
+    OwnConfiguration,
+    /// The files are still in place.
+    None,
 }
 
 impl UpdateRejection {
-    pub(crate) fn new(rejection: &TreeRejection, incoming: Vec<IncomingRevisions>) -> Self {
-        let mut failure = failure_of(rejection);
-        if !incoming.is_empty() {
-            failure.revisions = incoming.iter().map(|revisions| revisions.newest.clone()).collect();
+    pub(crate) fn new(mut failure: NodeFailure, incoming: IncomingRevisions) -> Self {
+        if failure.revisions.is_empty() {
+            failure.revisions = incoming.newest();
         }
-        Self { failure, rejected_by: rejection.by, incoming, is_reverted: true }
+        Self { failure, incoming, way_back: WayBack::PreviousRevision, rollout: None }
     }
 
     fn undo_hint(&self) -> String {
+        let spans = &self.incoming.0;
         let commands: Option<Vec<String>> =
-            self.incoming.iter().map(IncomingRevisions::undo_command).collect();
-        let count: u64 = self.incoming.iter().filter_map(IncomingRevisions::count).sum();
+            spans.iter().map(|span| span.undo_command(self.rollout.is_some())).collect();
+        let count: u64 = spans.iter().filter_map(RevisionSpan::count).sum();
         match (commands.map(|commands| commands.join(" and ")), count) {
             (None, _) | (_, 0) => {
                 "to see whether other nodes have failed too, run `eccfg nodes --failed`".to_owned()
@@ -142,14 +147,10 @@ impl UpdateRejection {
 
     /// Once a rollout has stopped, the server no longer assigns its revision, so a pull has nothing to retry.
     fn retry_hint(&self) -> String {
-        match self.incoming.iter().find(|revisions| revisions.is_rolling_out) {
+        match &self.rollout {
             None => "to try it again here, run `eccfg pull --retry`".to_owned(),
-            Some(revisions) => {
-                let subcluster = &revisions.newest.subcluster;
-                format!(
-                    "to try it again, run `eccfg rollout retry --subcluster {subcluster}` if the rollout has \
-                     stopped, or else `eccfg pull --retry`"
-                )
+            Some(subcluster) => {
+                format!("to try it again, run `eccfg rollout retry --subcluster {subcluster}`")
             }
         }
     }
@@ -157,14 +158,16 @@ impl UpdateRejection {
 
 impl ToMessage for UpdateRejection {
     fn to_message(&self) -> Message {
-        let previous = self.incoming.iter().filter_map(|revisions| revisions.previous.as_ref());
+        let previous = self.incoming.0.iter().filter_map(|span| span.previous.as_ref());
         let previous = SubclusterRevision::describe(previous);
         let previous = previous.as_deref().unwrap_or("the previous revision");
-        let note = match (self.rejected_by, self.is_reverted) {
-            (RejectedBy::MailServer, true) => format!("reverted to {previous}"),
-            (RejectedBy::Check, true) => format!("this node stays on {previous}"),
-            (RejectedBy::MailServer, false) => "there is no earlier revision to revert to".into(),
-            (RejectedBy::Check, false) => "the mail server was not reloaded".into(),
+        let is_check = self.failure.stage == FailureStage::Check;
+        let note = match self.way_back {
+            WayBack::PreviousRevision if is_check => format!("this node stays on {previous}"),
+            _ if is_check => "the mail server was not reloaded".into(),
+            WayBack::PreviousRevision => format!("reverted to {previous}"),
+            WayBack::OwnConfiguration => "reverted to the mail server's own configuration".into(),
+            WayBack::None => "there is no earlier revision to revert to".into(),
         };
         Message::new(format!("{} on this node", self.failure.summary()))
             .quote(self.failure.details())
@@ -172,25 +175,4 @@ impl ToMessage for UpdateRejection {
             .hint(self.undo_hint())
             .hint(self.retry_hint())
     }
-}
-
-/// Converts a command failure into a rejection, which aborts the update.
-pub fn reject(failure: NodeFailure) -> TreeRejection {
-    let by = match failure.stage {
-        FailureStage::Check => RejectedBy::Check,
-        _ => RejectedBy::MailServer,
-    };
-    TreeRejection { by, reason: failure.excerpt().cause(), failure: Some(Box::new(failure)) }
-}
-
-/// The failure behind a rejection. If no command failed, there is only a sentence.
-pub fn failure_of(rejection: &TreeRejection) -> NodeFailure {
-    rejection.failure.as_deref().cloned().unwrap_or_else(|| NodeFailure {
-        stage: match rejection.by {
-            RejectedBy::Check => FailureStage::Check,
-            RejectedBy::MailServer => FailureStage::Unknown,
-        },
-        output: rejection.reason.lines().map(str::to_owned).collect(),
-        ..NodeFailure::default()
-    })
 }

@@ -2,9 +2,10 @@
 
 use std::fs::{File, TryLockError};
 
-use ecconfigd_api::{NodeFailure, NodeReport, Obstacle, UpdateMethod};
+use ecconfigd_api::{AgentReport, NodeFailure, NodeHealth, NodeReport, UpdateMethod};
 use ecconfigd_base::message::ToMessage;
 use ecconfigd_client::{HeadsQuery, RedactedReport, Remote};
+use ecconfigd_fleet::node::NodeMemory;
 use ecconfigd_momentum::{AutoUpdate, is_node_name};
 use ecconfigd_worktree::{MergeStrategy, SavedEdits, WorkingCopy, WorkingCopyPaths};
 
@@ -12,14 +13,14 @@ use super::assignment::{checked_out, commits_of};
 use super::drift::local_edits;
 use super::probe;
 use super::redaction::redactor;
-use super::rejection::failure_of;
 use super::state::{AgentState, ids};
 use crate::mail_server::confirm::health_age;
 use crate::mail_server::console::is_manager;
 use crate::mail_server::reload::reload_command;
-use crate::mail_server::restart::pending_restart;
+use crate::mail_server::restart::PendingRestart;
 use crate::mail_server::{duravip, traffic};
 use crate::node::identity::NodeIdentity;
+use crate::node::moment;
 use crate::node::profile::{custom_profile, own_profile};
 use crate::{Context, Error};
 
@@ -42,10 +43,9 @@ pub fn node_report(
     let paths = &working_copy.paths;
     let record = AgentState::load(&paths.state);
     let current = checked_out(working_copy)?;
-    let memory = &record.memory;
 
     // A node that cannot write its state may never finish the update, and would otherwise stay silent.
-    if (paths.is_updating() || memory.trial.is_some()) && record.write_error.is_none() {
+    if paths.is_updating() && record.write_error.is_none() {
         return Ok(None);
     }
 
@@ -58,7 +58,16 @@ pub fn node_report(
         _ if is_watch_running(context) => UpdateMethod::Watch,
         _ => UpdateMethod::Timer,
     };
-    let mut agent = memory.report(current, reloads, updates);
+    let mut agent = match &record.memory {
+        Some(memory) => memory.report(current, reloads, record.failure.is_some(), updates),
+        None if reloads => AgentReport { checked_out: current, updates, ..AgentReport::default() },
+        None => AgentReport { has_mail_server: false, updates, ..AgentReport::running(current) },
+    };
+    // The checks from before a boot say nothing about the mail server now.
+    if reloads && record.boot != moment::boot() {
+        agent.health = NodeHealth::Unknown;
+        agent.healthy_for = 0;
+    }
     if is_manager(context) {
         agent = agent.of_manager();
     }
@@ -68,16 +77,24 @@ pub fn node_report(
         tracing::debug!("cannot scan for local changes: {error}");
         None
     });
-    let cause = agent.failed.and_then(|failed| record.cause(failed.release));
-    let cause = cause.map(failure_of);
-    // An error of the last update takes precedence over the cause of a release that has failed.
-    let (error, failure) = match record.failure.as_ref().or(record.write_error.as_ref()) {
-        Some(error) => (Some(error.clone()), record.failure_details.clone()),
-        None => (cause.as_ref().map(one_line), cause.map(Box::new)),
+    let is_touched = reloads && record.memory.as_ref().is_some_and(NodeMemory::is_touched);
+    let may_run_edits = is_touched && agent.loaded == Some(current);
+    let edits =
+        edits.or_else(|| may_run_edits.then(|| "(discarded, but not yet reloaded)".to_owned()));
+    let rejecting = record.memory.as_ref().filter(|memory| memory.has_rejected_assignment(reloads));
+    let cause = rejecting.map(|memory| record.cause(memory));
+    // An error of the last update takes precedence over the cause of a release that has failed. After a stop, that
+    // cause is no longer an error, but the list of nodes still shows it for those that have stopped the rollout.
+    let (error, failure) = match (record.failure.as_ref().or(record.write_error.as_ref()), cause) {
+        (Some(error), _) => (Some(error.clone()), record.failure_details.clone()),
+        (None, Some(cause)) => (Some(one_line(&cause)), Some(Box::new(cause))),
+        (None, None) => (None, record.causes.last().map(|(_, cause)| Box::new(cause.clone()))),
     };
     // An unreadable `environment` file is reported as the node's failure.
     let (search_path, main_file) =
         own_profile(context).map(|own| custom_profile(&own, node)).unwrap_or_default();
+
+    let traffic = traffic::report(context, record.traffic_demand()).map(Box::new);
 
     let report = NodeReport {
         node: node.to_owned(),
@@ -86,7 +103,7 @@ pub fn node_report(
         health_age: health_age(context).and_then(|age| age.as_secs().try_into().ok()),
         error,
         failure,
-        restart: pending_restart(paths, &record),
+        restart: record.restart.as_ref().and_then(PendingRestart::describe),
         edited: edits,
         differs: record
             .running_differences
@@ -100,7 +117,7 @@ pub fn node_report(
         agent,
         search_path,
         main_file,
-        traffic: traffic::report(context, record.traffic).map(Box::new),
+        traffic,
     };
     Ok(Some(RedactedReport::new(report, || redactor(context))))
 }
@@ -231,12 +248,12 @@ fn one_line(failure: &NodeFailure) -> String {
 pub fn report_end_of_conflict(context: Context<'_>) -> Result<(), Error> {
     let working_copy = context.host.open_working_copy()?;
     let record = AgentState::load(&working_copy.paths.state);
-    if record.failure.is_some() && !has_conflicts(&working_copy)? {
+    if record.failure.is_some()
+        && record.failure_details.is_none()
+        && !has_conflicts(&working_copy)?
+    {
         AgentState::update_if_possible(&working_copy.paths.state, |record| {
-            record_failure(record, None);
-            if let Some(handled) = &mut record.memory.handled {
-                handled.obstacle.take_if(|obstacle| *obstacle == Obstacle::Blocked);
-            }
+            record_failure(record, None)
         });
         report_status(context, &working_copy)?;
     }

@@ -3,21 +3,23 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use ecconfigd_api::NodeFailure;
+use ecconfigd_api::Assignment;
 use ecconfigd_base::message::Message;
 use ecconfigd_client::{Remote, SubclusterHead};
 use ecconfigd_momentum::{AutoUpdate, ClusterBoot};
 use ecconfigd_worktree::{GLOBAL, MergeStrategy, WorkingCopy, WorkingCopyLock};
 
-use super::assignment::ServerAssignment;
+use super::assignment::{ServerAssignment, commits_of, heads_at};
+use super::checkout::{AllowedHistory, update_checkout};
 use super::drift::{restore_files, upload_edits};
 use super::heads::{confirmed_heads, newest_heads};
 use super::report::is_node_working_copy;
-use super::run::{self, RunEnd};
+use super::run::{self, ServerContact};
 use super::state::AgentState;
 use crate::lock::IfLocked;
-use crate::node::settings::node_settings;
-use crate::{AgentEvent, Context, Error, lock};
+use crate::mail_server::{duravip, reload};
+use crate::monitor::HealthCheck;
+use crate::{AgentEvent, Context, Error, lock, secrets};
 
 /// How to update the working copy. The default is `eccfg pull` without options.
 #[derive(Clone, Copy, Debug, Default)]
@@ -33,8 +35,8 @@ pub struct UpdateMode {
     pub allows_older: bool,
     /// Whether to retry a revision that this node has rejected.
     pub retries_rejected: bool,
-    /// Whether to pull the latest revision even if its rollout has not reached this node.
-    pub skips_waves: bool,
+    /// Whether the node joins the current wave, even if the rollout has not reached it.
+    pub joins_wave: bool,
 }
 
 /// The result of a successful update.
@@ -45,6 +47,8 @@ pub enum UpdateResult {
     Updated,
     /// Skipped, because cluster.boot does not allow it now or another eccfg holds the lock.
     Postponed,
+    /// A health check has failed, and the update has to be repeated until the `confirm` time decides.
+    Waiting,
 }
 
 /// How to treat an assignment or a revision that is older than the node's.
@@ -61,27 +65,28 @@ pub struct Update<'a> {
     pub context: Context<'a>,
     pub mode: UpdateMode,
     boot: Option<ClusterBoot>,
-    /// Whether the last run ended on an unproven release or with a revert, so that a health check is due soon.
+    /// Whether the last run has left the node watching a release or looking for one, so that another is due soon.
     pub is_watched: Cell<bool>,
-    /// A failure that the monitor has just found. It stands in for the next health check.
-    pub known_failure: Cell<Option<Box<NodeFailure>>>,
 }
 
 impl<'a> Update<'a> {
-    /// Reads cluster.boot. Returns `None` if this is an automatic update and cluster.boot forbids those.
+    /// Reads cluster.boot.
+    pub fn new(context: Context<'a>, mode: UpdateMode) -> Result<Self, Error> {
+        Ok(Self { context, mode, boot: context.cluster_boot()?, is_watched: Cell::new(false) })
+    }
+
+    /// Like [`Self::new`], but notifies the user and returns `None` unless the update [is allowed](Self::is_allowed).
     pub fn prepare(context: Context<'a>, mode: UpdateMode) -> Result<Option<Self>, Error> {
-        let update = Self {
-            context,
-            mode,
-            boot: context.cluster_boot()?,
-            is_watched: Cell::new(false),
-            known_failure: Cell::new(None),
-        };
-        if update.mode.is_automatic && update.autoupdate() == AutoUpdate::Never {
+        let update = Some(Self::new(context, mode)?).filter(Self::is_allowed);
+        if update.is_none() {
             context.emit(AgentEvent::AutomaticUpdatesOff);
-            return Ok(None);
         }
-        Ok(Some(update))
+        Ok(update)
+    }
+
+    /// False if this is an automatic update, and cluster.boot forbids those.
+    pub fn is_allowed(&self) -> bool {
+        !self.mode.is_automatic || self.autoupdate() != AutoUpdate::Never
     }
 
     pub fn autoupdate(&self) -> AutoUpdate {
@@ -106,7 +111,13 @@ impl<'a> Update<'a> {
         heads: Option<Vec<SubclusterHead>>,
         older: OlderRevision,
     ) -> Result<UpdateResult, Error> {
-        let result = self.run_until_finished(remote, working_copy, heads, older);
+        let result = match self.run_with_lock_if_needed(remote, working_copy, heads, older) {
+            Err(error @ Error::Postponed) => {
+                self.context.emit(AgentEvent::Postponed(&error));
+                Ok(UpdateResult::Postponed)
+            }
+            result => result,
+        };
         // Done last, so that it does not delay a new revision.
         if self.mode.is_automatic
             && !result.as_ref().is_err_and(Error::is_server_specific)
@@ -118,45 +129,95 @@ impl<'a> Update<'a> {
         result
     }
 
-    /// Runs the update, and repeats it if another eccfg has overtaken it.
-    ///
-    /// The first run takes the lock only once it has work to do. If another eccfg has changed the node by then, the
-    /// state and the server's response may be out of date, so the next run gets both again while it holds the lock.
-    fn run_until_finished(
+    /// Takes the lock only if there may be work to do, so that an idle pull blocks no command.
+    fn run_with_lock_if_needed(
         &self,
         remote: &mut Remote,
         working_copy: &mut WorkingCopy,
-        mut heads: Option<Vec<SubclusterHead>>,
+        heads: Option<Vec<SubclusterHead>>,
         older: OlderRevision,
     ) -> Result<UpdateResult, Error> {
-        let mut lock = None;
-        loop {
-            let mut state = AgentState::load_for_update(&working_copy.paths.state)?;
-            // Only the first run can use the caller's response.
-            let mut response = match heads.take() {
-                Some(heads) => ServerAssignment::new(remote, working_copy, &heads, &state.memory)?,
-                None => self.request_assignment(remote, working_copy, &state, older)?,
-            };
-            let settings =
-                response.assignment.settings.get_or_insert_with(|| node_settings(working_copy));
-            // Restoring takes the lock itself, and may schedule a reload, which this run has to carry out.
-            if lock.is_none() && self.restore_drift(working_copy, settings.restore_after)? {
-                state.memory.reload_pending =
-                    AgentState::load(&working_copy.paths.state).memory.reload_pending;
-            }
+        let is_node = is_node_working_copy(self.context, working_copy)?;
+        let mut response = match heads {
+            Some(heads) => ServerAssignment::new(self.context, remote, working_copy, &heads)?,
+            None => self.request_assignment(remote, working_copy, older)?,
+        };
+        if is_node {
+            self.restore_drift(working_copy, &response.assignment);
+        }
+        let files_before = working_copy.heads()?;
+        let state = AgentState::load_for_update(&working_copy.paths.state)?;
+        let check_health = |state| {
+            if is_node { HealthCheck::run(self.context, state) } else { HealthCheck::Passed }
+        };
+        let mut health = check_health(&state);
 
-            let end =
-                run::execute(self, Some(remote), working_copy, &mut lock, &response, older, state)?;
-            match end {
-                RunEnd::Finished(result) => return Ok(result),
-                RunEnd::Overtaken if lock.is_some() => {}
-                RunEnd::Overtaken => {
-                    lock = self.lock(working_copy)?;
-                    if lock.is_none() {
-                        return Ok(UpdateResult::Postponed);
-                    }
-                }
+        let release = response.assignment.release;
+        if working_copy.is_at(&commits_of(working_copy, release.id()))?
+            && (!is_node || self.is_at_rest(working_copy, &state, &response.assignment, &health)?)
+        {
+            if !self.mode.is_automatic {
+                self.context.emit(AgentEvent::AtRevisions(&heads_at(working_copy, release)));
+                self.explain_assignment(working_copy, &response.assignment);
             }
+            return Ok(UpdateResult::UpToDate);
+        }
+
+        let Some(lock) = self.lock(working_copy)? else { return Ok(UpdateResult::Postponed) };
+        // If another eccfg has acted meanwhile, the response and the health check may be out of date.
+        let locked_state = AgentState::load_for_update(&working_copy.paths.state)?;
+        let is_current = match (&locked_state.memory, &state.memory) {
+            (Some(now), Some(before)) => now.differs_only_in_health(before),
+            (now, before) => now == before,
+        };
+        if !is_current || working_copy.heads()? != files_before {
+            response = self.request_assignment(remote, working_copy, older)?;
+            health = check_health(&locked_state);
+        }
+        let is_trusted = response.is_confirmed || older == OlderRevision::Accepted;
+        if is_node {
+            let server = ServerContact { remote, response: &response, is_trusted };
+            return run::execute(self, Some(server), working_copy, &lock, health);
+        }
+        let allowed =
+            AllowedHistory { ancestors: false, lost: self.accepts_lost_history(is_trusted) };
+        update_checkout(self, remote, working_copy, &lock, response.assignment.release, allowed)
+    }
+
+    /// Whether a node that has checked out its assigned release has nothing to do or to store.
+    fn is_at_rest(
+        &self,
+        working_copy: &WorkingCopy,
+        state: &AgentState,
+        assignment: &Assignment,
+        health: &HealthCheck,
+    ) -> Result<bool, Error> {
+        let Some(memory) = &state.memory else { return Ok(false) };
+        let is_loaded = if reload::is_enabled(self.context)? {
+            memory.is_at_rest() && health.changes_nothing(state) && !duravip::is_due(self.context)
+        } else {
+            memory.is_assigned(memory.current())
+        };
+        Ok(is_loaded
+            && memory.assignment() == assignment
+            && !self.mode.retries_rejected
+            && !state.has_unfinished_work()
+            && secrets::needed_now(self.context, working_copy)?.is_empty()
+            && !working_copy.secrets().need_repair()?)
+    }
+
+    /// Whether to follow a server that has lost history. `is_trusted` means that a majority or the user confirms it.
+    pub fn accepts_lost_history(&self, is_trusted: bool) -> bool {
+        is_trusted && (self.mode.is_automatic || self.mode.allows_older)
+    }
+
+    /// Tells a user whose pull has changed nothing why the node may lack the latest revision.
+    pub fn explain_assignment(&self, working_copy: &WorkingCopy, assignment: &Assignment) {
+        if assignment.is_held {
+            self.context.emit(AgentEvent::NodeHeld);
+        } else if assignment.is_stopped() {
+            self.context
+                .emit(AgentEvent::HeldBack { subcluster: &working_copy.own_checkout().subcluster });
         }
     }
 
@@ -166,36 +227,30 @@ impl<'a> Update<'a> {
         &self,
         remote: &mut Remote,
         working_copy: &WorkingCopy,
-        state: &AgentState,
         older: OlderRevision,
     ) -> Result<ServerAssignment, Error> {
         let needs_majority = older == OlderRevision::AcceptedIfConfirmed;
         let heads = if needs_majority {
-            confirmed_heads(self.context, remote, working_copy, self.mode.skips_waves)?
+            confirmed_heads(self.context, remote, working_copy, self.mode.joins_wave)?
         } else {
-            newest_heads(self.context, remote, working_copy, self.mode.skips_waves)?
+            newest_heads(self.context, remote, working_copy, self.mode.joins_wave)?
         };
-        let mut response = ServerAssignment::new(remote, working_copy, &heads, &state.memory)?;
+        let mut response = ServerAssignment::new(self.context, remote, working_copy, &heads)?;
         response.is_confirmed = needs_majority;
         Ok(response)
     }
 
-    /// Reverts the uncommitted changes once they are `restore_after` seconds old. Returns whether this policy
-    /// applies to the update, even if there was nothing to revert.
-    fn restore_drift(
-        &self,
-        working_copy: &WorkingCopy,
-        restore_after: Option<u32>,
-    ) -> Result<bool, Error> {
-        let Some(seconds) = restore_after else { return Ok(false) };
-        if !self.mode.is_automatic || !is_node_working_copy(self.context, working_copy)? {
-            return Ok(false);
-        }
-        let quiet_time = Duration::from_secs(seconds.into());
-        if let Err(error) = restore_files(self.context, working_copy, quiet_time, self.reloads()) {
+    /// With `drift = restore`, an automatic update first discards the uncommitted changes that are old enough.
+    fn restore_drift(&self, working_copy: &WorkingCopy, assignment: &Assignment) {
+        if let Some(seconds) =
+            assignment.settings.as_ref().and_then(|settings| settings.restore_after)
+            && self.mode.is_automatic
+            && !assignment.is_held
+            && let Err(error) =
+                restore_files(self.context, working_copy, Duration::from_secs(seconds.into()))
+        {
             self.context.emit(AgentEvent::DriftNotReverted(&error));
         }
-        Ok(true)
     }
 
     /// Locks the working copy, and reopens it if necessary. `None` if the update is skipped instead.

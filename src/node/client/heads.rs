@@ -50,7 +50,7 @@ impl Remote {
         self.get(&format!("/subclusters{query}{}", name_parameters(names)))
     }
 
-    /// The revisions of these subclusters that a new node should start with.
+    /// The stable revisions of these subclusters, with which a new node starts. Even a server without a leader responds.
     ///
     /// # Errors
     /// Same as [`Remote::subclusters`].
@@ -61,7 +61,7 @@ impl Remote {
     ) -> Result<Vec<SubclusterHead>, Error> {
         let names = name_parameters(names);
         let node = percent_encode(node);
-        self.get(&format!("/subclusters?{names}&rollouts={node}"))
+        self.get(&format!("/subclusters?{names}&rollouts={node}&stable"))
     }
 
     /// The latest revisions of these subclusters, confirmed by the cluster. Fails on a server that cannot reach a
@@ -73,8 +73,7 @@ impl Remote {
         self.get(&format!("/subclusters?{}&consistent", name_parameters(names)))
     }
 
-    /// Like [`Remote::confirmed_subclusters`] for a node. With `wants_newest`, the assignment also names the newest
-    /// release.
+    /// Like [`Remote::confirmed_subclusters`] for a node. With `joins_wave`, the node first joins the current wave.
     ///
     /// # Errors
     /// Same as [`Remote::subclusters`].
@@ -82,19 +81,22 @@ impl Remote {
         &mut self,
         names: &[&str],
         node: &str,
-        wants_newest: bool,
+        joins_wave: bool,
     ) -> Result<Vec<SubclusterHead>, Error> {
         let names = name_parameters(names);
         let node = percent_encode(node);
-        let newest = if wants_newest { "&newest=1" } else { "" };
-        self.get(&format!("/subclusters?{names}&rollouts={node}{newest}&consistent"))
+        let join = if joins_wave { "&join" } else { "" };
+        let path = format!("/subclusters?{names}&rollouts={node}{join}&consistent");
+        let request = HttpRequest { method: Method::POST, ..HttpRequest::get(path) };
+        read_json(self.client.execute(&request, &mut |_| {})?)
     }
 
     /// Sends the query. A long poll is not retried on a new connection, because a different server might respond. The
     /// caller must start over.
     ///
     /// # Errors
-    /// [`Error::NotFound`] if a subcluster does not exist, or any other request error.
+    /// [`Error::NotFound`] if a subcluster does not exist, or any other request error. A server without a leader
+    /// rejects a query for an assignment.
     pub fn poll_heads(&mut self, query: &HeadsQuery<'_>) -> Result<HeadsResponse, Error> {
         let method =
             if query.report.is_none() && query.node.is_none() { Method::GET } else { Method::POST };
@@ -116,8 +118,8 @@ pub struct HeadsQuery<'a> {
     pub report: Option<&'a RedactedReport>,
     /// The node whose assignment is requested.
     pub node: Option<&'a str>,
-    /// Whether the assignment should also name the newest release.
-    pub wants_newest: bool,
+    /// Whether the node joins the current wave, so that it is assigned the candidate.
+    pub joins_wave: bool,
 }
 
 /// The response to a [`HeadsQuery`].
@@ -168,8 +170,8 @@ impl HeadsQuery<'_> {
         }
         if let Some(node) = self.node {
             parameters.push(format!("rollouts={}", percent_encode(node)));
-            if self.wants_newest {
-                parameters.push("newest=1".to_owned());
+            if self.joins_wave {
+                parameters.push("join".to_owned());
             }
         }
         format!("/subclusters?{}", parameters.join("&"))

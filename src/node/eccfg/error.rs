@@ -198,7 +198,7 @@ impl Error {
             Self::Agent(
                 agent::Error::Rejected { .. }
                 | agent::Error::WouldBeRejected(_)
-                | agent::Error::StableRejected(_),
+                | agent::Error::FailingEdits(_),
             )
             | Self::Worktree(Rejected(_)) => 9,
             Self::InvalidFiles | Self::InvalidCommit | Self::InvalidSettings => 10,

@@ -20,6 +20,8 @@ use crate::{
 pub struct FoundFiles {
     /// The snapshot of the directory as it was found, unless it did not fit or somebody was editing a file.
     pub snapshot: Option<TreeId>,
+    /// The commits that the snapshot has checked out, one per checkout.
+    pub commits: Vec<Oid>,
     /// The files that only the release has, which the snapshot lacks.
     pub added: UpdatedFiles,
 }
@@ -59,6 +61,7 @@ impl WorkingCopy {
             self.ensure_both_fit(checkout, part)?;
             limit_to_found_files(checkout, part, &names)?;
         }
+        let commits = plan.targets();
         self.apply_around_files(plan)?;
 
         // Before the other files arrive, because the mail server has not run those.
@@ -68,7 +71,7 @@ impl WorkingCopy {
             None
         });
         let added = self.apply_around_files(self.plan(&targets, MergeStrategy::Abort)?)?;
-        Ok(FoundFiles { snapshot, added })
+        Ok(FoundFiles { snapshot, commits, added })
     }
 
     /// Whether a release, given as one commit per checkout, is still what the server generated. Only the settings may
@@ -90,6 +93,14 @@ impl WorkingCopy {
             }
         }
         Ok(true)
+    }
+
+    /// Revision 1 of each checkout. This reads their whole history.
+    pub fn first_revisions(&self) -> Result<Vec<Oid>, Error> {
+        self.checkouts
+            .iter()
+            .map(|checkout| first_revision(checkout, self.head(checkout)?))
+            .collect()
     }
 
     /// Whether discarding the local edits would put a packaged sample in the place of one of the site's files.

@@ -11,7 +11,6 @@
 //! | `edit`, `reversal` | change individual files and the index on behalf of commands |
 //! | `secrets` | keeps the plaintexts of secrets next to their `.age` files, and private keys private |
 //! | `snapshots` | keeps complete copies of trees, and swaps one in without needing disk space |
-//! | `edit_snapshot` | records the local edits that worked, and sets newer ones aside in a revert |
 //! | `reserved_file` | replaces a small file on a full disk |
 //! | `proposed` | saves proposed changes outside the tree, resets them, and restores them |
 //! | `first_contact` | checks out into a directory that has files, and recognizes the packaged templates |
@@ -25,7 +24,6 @@
 mod checkout;
 mod disk;
 mod edit;
-mod edit_snapshot;
 mod error;
 mod first_contact;
 mod generation;
@@ -48,7 +46,6 @@ use ecconfigd_git::{merge, tree_files};
 
 pub use self::checkout::{BOOT, Checkout, GLOBAL, UPSTREAM, first_parents, revisions};
 pub use self::edit::{FileEdits, TreeEditor, store_file, with_edits};
-pub use self::edit_snapshot::{EditSnapshot, NewEdit, SavedEdits};
 pub use self::error::Error;
 pub use self::first_contact::FoundFiles;
 pub use self::merge::{ConflictSide, MergeConflict, MergeStrategy};
@@ -60,11 +57,13 @@ pub use self::reversal::TreeChange;
 pub use self::scan::changes::{FileStatus, LocalChange};
 pub use self::secrets::cache::SecretCache;
 pub use self::secrets::{LocalSecret, PlaintextState, TreeSecrets, UncachedSecret};
-pub use self::snapshots::{RestoreOutcome, Snapshots, TreeId};
+pub use self::snapshots::{
+    EditIds, RestoreOutcome, SavedEdits, Snapshots, TreeId, committed_files_id, edit_ids,
+};
 pub use self::swap::exchange::{ExchangeSupport, test_exchange};
 pub use self::swap::plan::UpdatePlan;
 pub use self::swap::{
-    RejectedBy, TreeRejection, TreeValidator, UpdateOutcome, UpdatedFiles, Updater, Validators,
+    TreeRejection, TreeValidator, UpdateOutcome, UpdatedFiles, Updater, Validators,
 };
 pub use self::takeover::convert::take_over;
 pub use self::takeover::{SVN, SvnCheckout, TakeoverError};

@@ -29,9 +29,10 @@ mod store;
 pub use checks::{
     ClusterFacts, Findings, InspectionRequest, MAX_ANALYSIS_BYTES, MAX_DIRECTORY_BYTES,
     MAX_FINDINGS, MAX_SITE_BYTES, ScopeNames, SubclusterReport, check_applied, check_new,
-    check_proposal, compare_proposal, compare_revisions, known_nodes, preview_commit, scope_names,
-    summarize_proposal, summarize_revisions, unaffected_by_release,
+    check_proposal, compare_proposal, compare_revisions, known_nodes, preview_commit,
+    readers_in_release, scope_names, summarize_proposal, summarize_revisions,
 };
+pub use ecconfigd_validation::FileReaders;
 pub use prepare::{ImportedHistory, NewFiles, PreparedChange, SavedFile};
 pub use push_rules::{
     MAX_TREE_SIZE_CACHE_BYTES, OtherAuthorRevisions, PushPart, PushValidation, Pusher, Verdict,

@@ -9,7 +9,6 @@ use ecconfigd_control::fleet::{self, FleetRow};
 use ecconfigd_control::node_reports::AllReports;
 use ecconfigd_control::{App, Error, rollouts};
 use ecconfigd_http::response::Body;
-use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::Subcluster;
 use hyper::header::HOST;
 use hyper::{Request, Response};
@@ -90,12 +89,9 @@ impl Visit {
     /// Reads only what is in memory, because every page pays for it.
     fn sidebar(&self) -> Sidebar<'_> {
         let snapshots = self.app.store.snapshots();
-        let global = rollouts::state_of(&self.app, GLOBAL);
         let states =
             snapshots.iter().filter_map(|(_, snapshot)| snapshot.overrides.rollout.as_deref());
-        let stops = states
-            .filter(|state| state.started().is_none())
-            .filter_map(|state| state.stop(&global));
+        let stops = states.filter_map(|state| state.stop());
         // A stop that applies to several subclusters counts once.
         let stops = BTreeSet::from_iter(stops.map(|stop| (&stop.subcluster, stop.time)));
         let state = self.app.log.state();

@@ -33,7 +33,7 @@ use parking_lot::Mutex;
 use crate::error::Error;
 use crate::login::token::limits_of;
 use crate::push::{
-    BootMove, ChangeOrigin, NewChange, PartUpdates, PushOptions, RolloutNotice, checked_reason,
+    BootMove, ChangeOrigin, NewChange, PartUpdates, PushOptions, checked_reason, rollout_notice,
     submit_step,
 };
 use crate::subclusters::Administrator;
@@ -257,7 +257,6 @@ pub async fn approve(
 /// An approval that has been recorded or has committed its proposal.
 pub struct AcceptedApproval {
     status: ProposalStatus,
-    notice: RolloutNotice,
     moves: Vec<BootMove>,
     /// Whether another approval may have been recorded concurrently, so that there are enough now.
     needs_recount: bool,
@@ -266,7 +265,7 @@ pub struct AcceptedApproval {
 impl AcceptedApproval {
     /// The proposal's status. If it was committed, this waits briefly to find out how it will reach the nodes.
     pub async fn with_notice(self, app: &Arc<App>, caller: &Caller) -> ProposalStatus {
-        ProposalStatus { rollout: self.notice.text(app, caller, self.moves).await, ..self.status }
+        ProposalStatus { rollout: rollout_notice(app, caller, self.moves).await, ..self.status }
     }
 }
 
@@ -367,7 +366,6 @@ fn try_approve(
     review.facts.approvals.push(record.clone());
     let mut status = status_of(app, &state, &review)?;
 
-    let notice = RolloutNotice::new(app, review.record.subcluster());
     let mut moves = Vec::new();
     let is_final = !is_scheduled && status.approved_by.len() >= status.required;
     let mut submission = with_supporters(app, caller, &state, &review, &status.approved_by)?;
@@ -401,7 +399,7 @@ fn try_approve(
             message,
         });
     }
-    Ok(AcceptedApproval { status, notice, moves, needs_recount: is_new && !is_final })
+    Ok(AcceptedApproval { status, moves, needs_recount: is_new && !is_final })
 }
 
 /// A submission that is rejected if the change's submitter, or one of the approvals that were counted in `state`, has

@@ -33,6 +33,8 @@ impl ChangeListener {
 
     /// Subscribes to everything that the assignments in the named subclusters depend on.
     pub fn for_assignments(app: &App, names: &[String]) -> Self {
+        // The stable revision of `global` alone depends on all subclusters.
+        let names = if names == [GLOBAL] { &[] } else { names };
         let Self(mut sources) = Self::new(app, names);
         if !names.iter().any(|name| name == GLOBAL)
             && let Some(Ok(global)) = app.store.get_if_open(GLOBAL)

@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use ecconfigd_api::{NodeHold, NodeMachine, NodeReport, NodeState, Release, Timestamp};
+use ecconfigd_api::{
+    NodeHold, NodeMachine, NodeReport, NodeState, Obstacle, Release, ReleaseId, Timestamp,
+};
 use ecconfigd_fleet::{MachineClaim, NodeAssignment, NodeVerdict, node_state, resolve_name};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
@@ -25,6 +27,8 @@ pub struct FleetRow<'a> {
     pub assigned: Option<Release>,
     /// The newest release of its subcluster.
     pub newest: Option<Release>,
+    /// The release that the node rejects, or on which it has failed and stopped a rollout.
+    rejected: Option<ReleaseId>,
     /// The hold on the node, even if a worse state hides it.
     pub hold: Option<NodeHold>,
     /// See [`ecconfigd_api::NodeStatus::machines`].
@@ -64,6 +68,7 @@ pub fn rows<'a>(
             verdict: node_state(report, now.after(received.seen), &assignment),
             assigned: assignment.target,
             newest: assignment.newest,
+            rejected: rejected(rollout.as_ref(), report, &assignment),
             hold: rollout.as_ref().and_then(|rollout| rollout.state.hold(&report.node)).cloned(),
             machines: Vec::new(),
         });
@@ -75,7 +80,7 @@ pub fn rows<'a>(
 fn merge_machines<'a>(rows: &[FleetRow<'a>]) -> Option<FleetRow<'a>> {
     let claims = rows.iter().map(|row| MachineClaim {
         verdict: &row.verdict,
-        current: row.received.report.agent.current,
+        current: row.received.report.agent.checked_out,
         has_key: row.received.has_key(),
         since: row.received.since,
         seen: row.received.seen,
@@ -92,19 +97,28 @@ fn merge_machines<'a>(rows: &[FleetRow<'a>]) -> Option<FleetRow<'a>> {
 }
 
 fn assignment<'a>(rollout: &'a SubclusterRollout, report: &NodeReport) -> NodeAssignment<'a> {
-    let assignment = rollout.bare_assignment(&report.node);
-    let stop = rollout.stop();
-    let own_stop = stop.filter(|stop| stop.subcluster == report.subcluster);
-    let failed =
-        own_stop.and_then(|stop| stop.nodes.iter().find(|failed| failed.node == report.node));
+    let assignment = rollout.state.assignment(&report.node);
     NodeAssignment {
         newest: Some(rollout.newest),
         target: Some(assignment.release),
-        is_held: rollout.state.is_held(&report.node),
-        is_stopped: stop.is_some_and(|stop| stop.reverts),
-        attempt: assignment.attempt,
-        stop_reason: failed.map(|failed| &*failed.reason),
+        is_held: assignment.is_held,
+        is_stopped: rollout.state.stop().is_some(),
+        retries: assignment.retries,
+        stop_reason: rollout.state.stop_reason(&report.node),
     }
+}
+
+/// See [`FleetRow::rejected`].
+fn rejected(
+    rollout: Option<&SubclusterRollout>,
+    report: &NodeReport,
+    assignment: &NodeAssignment<'_>,
+) -> Option<ReleaseId> {
+    let handled = report.agent.handled.filter(|handled| {
+        handled.obstacle == Some(Obstacle::Rejected) && handled.retries >= assignment.retries
+    });
+    let stop = assignment.stop_reason.and_then(|_| rollout?.state.stop());
+    handled.map(|handled| handled.release).or(stop.map(|stop| stop.release.id()))
 }
 
 /// The node counts by state for each subcluster that has nodes of its own.
@@ -141,8 +155,8 @@ impl<'a> FleetRow<'a> {
     pub fn half(&self, subcluster: &str) -> InstalledCommit<'a> {
         let agent = &self.received.report.agent;
         let is_global = subcluster == GLOBAL;
-        let commit = agent.current.half(subcluster);
-        let failed = agent.failed.map(|failed| failed.release.half(subcluster));
+        let commit = agent.checked_out.half(subcluster);
+        let failed = self.rejected.map(|release| release.half(subcluster));
         InstalledCommit {
             subcluster: if is_global { GLOBAL } else { self.subcluster() },
             commit,

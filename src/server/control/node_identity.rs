@@ -96,8 +96,20 @@ pub async fn revoked(app: &App, caller: &Caller) -> Error {
     }
 }
 
-/// Stores a report, unless the caller is not entitled to it. No password can report for a node that has a key, and a
-/// key can only report in its own subcluster. `machine` is the sender's machine ID.
+/// Whether the caller may act as this node of a subcluster. No password can do so for a node that has a key, and a key
+/// only in its own subcluster.
+pub(crate) fn speaks_for(app: &App, caller: &Caller, subcluster: &str, node: &str) -> bool {
+    match caller.node() {
+        Some(own) => {
+            own.name == node
+                && (own.subcluster == subcluster
+                    || app.settings().settings.cluster.keys_access_all_subclusters)
+        }
+        None => !app.log.state().node_keys.is_registered(node),
+    }
+}
+
+/// Stores a report, unless the caller cannot [speak for](speaks_for) the node. `machine` is the sender's machine ID.
 ///
 /// # Errors
 /// [`Error::Forbidden`] if a node with a key reports for another node.
@@ -108,19 +120,17 @@ pub fn receive_report(
     machine: Option<&str>,
 ) -> Result<(), Error> {
     let node = &report.node;
-    let is_entitled = match caller.node() {
-        Some(AuthenticatedNode { name, subcluster, key }) if name == node => {
+    match caller.node() {
+        Some(AuthenticatedNode { name, key, .. }) if name == node => {
             app.nodes.shared_keys.note(key, name, caller.client, machine);
-            report.subcluster == *subcluster
-                || app.settings().settings.cluster.keys_access_all_subclusters
         }
         Some(AuthenticatedNode { name, .. }) => {
             let reason = format!("the key of node {name} cannot be used to report for node {node}");
             return Err(Error::Forbidden(reason.into()));
         }
-        None => !app.log.state().node_keys.is_registered(node),
-    };
-    if is_entitled {
+        None => {}
+    }
+    if speaks_for(app, caller, &report.subcluster, node) {
         let key_id = caller.node().map(|node| node.key.to_string());
         app.nodes.local.receive(report, caller.client, key_id);
     } else if caller.is_administrator() {

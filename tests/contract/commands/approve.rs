@@ -14,7 +14,8 @@ fn commit_becomes_a_proposal_that_only_another_administrator_can_approve() {
     let table = node.ok("changes");
     assert!(table.contains("default     unapproved  admin  New relay\n"), "{table}");
     assert!(table.ends_with(&format!("{name}: has 0 of 1 approvals\n")), "{table}");
-    assert_eq!(node.ok("proposals"), table);
+    let proposals = node.ok("proposals");
+    assert!(proposals.contains("New relay") && !proposals.contains("free.txt"), "{proposals}");
     let listed = checked_json("eccfg proposals", &node.ok("proposals --format json"));
     assert!(node.fails(1, &format!("approve {name}")).contains("admin is an author"));
     let by_node = server.curl_as("ecuser", &format!("/subclusters/default/proposals/{name}"));

@@ -8,6 +8,8 @@ const HEADING: [&str; 6] = ["NODE", "SUBCLUSTER", "REVISION", "GLOBAL", "SEEN", 
 #[test]
 fn up_to_date_nodes_get_one_row_each_and_exit_status_0() {
     let server = Server::start();
+    // No node loads the untouched templates.
+    server.git().clone_of("default").push_file("new.conf", "new\n");
     let one = Machine::named(&server, "mta1");
     let two = Machine::named(&server, "mta2");
     one.fails(1, "nodes");
@@ -18,8 +20,8 @@ fn up_to_date_nodes_get_one_row_each_and_exit_status_0() {
     let lines: Vec<Vec<&str>> =
         printed.lines().map(|line| line.split_whitespace().collect()).collect();
     assert_eq!(lines[0], HEADING);
-    assert_eq!(lines[1][..4], ["mta1", "default", "1", "1"]);
-    assert_eq!(lines[2][..4], ["mta2", "default", "1", "1"]);
+    assert_eq!(lines[1][..4], ["mta1", "default", "2", "1"]);
+    assert_eq!(lines[2][..4], ["mta2", "default", "2", "1"]);
     assert!(printed.ends_with("  ok\n\n2 nodes: 2 ok\n"), "{printed}");
     assert_eq!(one.node_states("nodes"), ["ok", "ok"]);
     assert_eq!(one.node_states("nodes global"), ["ok", "ok"]);

@@ -44,7 +44,8 @@ fn revert_revision_keeps_later_revisions() {
     machine.commit_file("a.conf", lines("wrong", "right"));
     machine.commit_file("b.conf", "b\n");
     let stdout = machine.ok("revert-revision --yes 3");
-    assert!(stdout.contains("    r3 | ") && !stdout.contains("    r4 | "), "{stdout}");
+    let (undone, _) = stdout.split_once("diff --git").unwrap();
+    assert!(undone.contains("    r3 | ") && !undone.contains("    r4 | "), "{stdout}");
     assert_eq!(machine.read("a.conf"), lines("1", "right"));
     assert!(machine.has("b.conf") && !machine.has("added.conf"));
     machine.assert_clean();

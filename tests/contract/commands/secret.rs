@@ -5,7 +5,7 @@ use std::process::Command;
 
 use crate::fixture::machine::Machine;
 use crate::fixture::secrets::create_key;
-use crate::fixture::{Server, fails, run_with_input, succeeds, text};
+use crate::fixture::{Server, eventually, fails, run_with_input, succeeds, text};
 
 const KEY: &str = "default/dkim/example.com.key";
 
@@ -46,6 +46,11 @@ fn follow_guide(server: &Server, is_selected: impl Fn(&&str) -> bool) -> Machine
     let blocks = guide.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
     for line in blocks.filter(is_selected).flat_map(str::lines) {
         let line = if line.contains("OLD_KEY") {
+            server.git().clone_of("global").push_file("ecconfigd.conf", "rollout { bake = 0 }\n");
+            eventually("the rollout is complete", || {
+                desk.ok("pull");
+                desk.ok("rollout").contains("complete")
+            });
             line.replace("OLD_KEY", &format!("--yes {:.12}", keys(&desk)[1]))
         } else {
             line.to_owned()

@@ -12,7 +12,7 @@ fn each_commit_is_pulled_and_reloaded_automatically() {
     for number in 1..4 {
         server.wait_for_log_times("waiting for a change", number);
         clone.push_file("new.conf", format!("{number}\n"));
-        eventually("the change is applied", || machine.reloads() == 1 + number);
+        eventually("the change is applied", || machine.reloads() == number);
         assert_eq!(machine.read("new.conf"), format!("{number}\n"));
     }
     server.wait_for_log_times("waiting for a change", 4);

@@ -28,7 +28,7 @@ fn the_tour_works_as_printed() {
 fn the_tutorial_works_as_printed() {
     let screen = run_page(TUTORIAL);
     assert!(screen.contains(r#""name":"ecelerity.conf","kind":"file""#), "{screen}");
-    assert!(screen.contains("Waiting for:  mta1 to install"), "{screen}");
+    assert!(screen.contains("Waiting for:  mta1 to load"), "{screen}");
 }
 
 #[test]

@@ -20,6 +20,7 @@ fn file_with_too_many_lines_is_named_and_not_compared() {
     let table = |first: &str, last: &str| format!("{first}{}{last}\n", "\n".repeat(200_000));
     author.commit_file("table", table("a", "z"));
     let node = Machine::of(&server);
+    node.ok("pull");
     node.write("table", table("b", "z"));
     assert!(node.warns("diff").contains("the diff is incomplete"));
     assert_eq!(node.run("diff").stdout, b"File table is too large to show\n");

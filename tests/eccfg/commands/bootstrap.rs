@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
 use crate::fixture::machine::{ECCFG, Machine};
-use crate::fixture::{BINARY, Server, scratch_dir, succeeds};
+use crate::fixture::{BINARY, Server, fails, scratch_dir, succeeds};
 
 #[test]
 fn second_bootstrap_is_rejected() {
@@ -131,6 +131,7 @@ fn existing_files_are_untouched_and_no_sample_hides_them() {
     run_hint(&machine, commit);
     machine.assert_clean();
     let next = Machine::of(&server);
+    next.warns("pull");
     assert_eq!(next.files(), machine.files());
     assert_eq!(next.read("default/ecelerity.conf"), OWN_MAIN_FILE);
 }
@@ -138,11 +139,10 @@ fn existing_files_are_untouched_and_no_sample_hides_them() {
 #[test]
 fn files_that_only_the_release_has_are_not_deleted_and_own_files_can_be_discarded() {
     let server = Server::start();
-    let first = Machine::of(&server);
-    first
-        .commit_file("default/ecelerity.conf", first.read("default/ecelerity.conf") + "# edited\n");
-    first.commit_file("mta1/node.conf", "# mta1\n");
-    first.commit_file("global/ecconfigd.conf", "# settings\n");
+    let default = server.git().clone_of("default");
+    default.push_file("default/ecelerity.conf", OWN_MAIN_FILE);
+    default.push_file("mta1/node.conf", "# mta1\n");
+    server.git().clone_of("global").push_file("ecconfigd.conf", "# settings\n");
 
     let machine = Machine::new(&server);
     machine.write("default/ecelerity.conf", "# older\n");
@@ -156,7 +156,25 @@ fn files_that_only_the_release_has_are_not_deleted_and_own_files_can_be_discarde
 
     run_hint(&machine, discard);
     machine.assert_clean();
-    assert_eq!(machine.files(), first.files());
+    assert_eq!(machine.files(), Machine::of(&server).files());
+}
+
+#[test]
+fn file_that_only_the_release_has_gets_a_trial_and_is_not_in_the_first_snapshot() {
+    let server = Server::start();
+    server.git().clone_of("default").push_file("default/fatal.txt", "fatal\n");
+
+    let machine = Machine::new(&server);
+    machine.write("default/ecelerity.conf", OWN_MAIN_FILE);
+    let reload = format!("test ! -e {}/default/fatal.txt", machine.conf.display());
+    let pull = |arguments| machine.eccfg(arguments).env("ECCFG_RELOAD", &reload).output().unwrap();
+    machine.bootstrap("");
+    assert!(machine.has("default/fatal.txt"));
+
+    let printed = fails(pull(&["pull"]));
+    assert!(printed.contains("reverted to the previous revision"), "{printed}");
+    assert_eq!(machine.files(), ["default/ecelerity.conf"]);
+    assert_eq!(machine.ok("status"), "M    default/ecelerity.conf\n");
 }
 
 #[test]

@@ -29,6 +29,9 @@ fn json_output_matches_the_schemas() {
     let nodes = checked_json("eccfg nodes", &machine.ok("nodes --format=json default"));
     assert_eq!(nodes[0]["node"], "mta1");
     let rollout = machine.ok("rollout status --format=json");
-    assert_eq!(checked_json("eccfg rollout status", &rollout)["state"], "none");
-    assert_eq!(machine.ok("rollout --format json"), rollout);
+    assert_eq!(checked_json("eccfg rollout status", &rollout)["state"], "running");
+    assert_eq!(
+        checked_json("eccfg rollout status", &machine.ok("rollout --format json"))["state"],
+        "running"
+    );
 }

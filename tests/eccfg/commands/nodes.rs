@@ -136,6 +136,7 @@ fn machines_with_the_same_name_are_a_conflict_in_one_row() {
 #[test]
 fn node_can_be_removed_under_both_command_names() {
     let server = Server::start();
+    server.git().clone_of("default").push_file("a.conf", "a\n");
     let one = Machine::named(&server, "mta1");
     let two = Machine::named(&server, "mta2");
     one.ok("pull");
@@ -175,6 +176,7 @@ fn node_with_an_invalid_name_pulls_without_reporting() {
 #[test]
 fn long_names_are_shortened_only_on_a_terminal() {
     let server = Server::start();
+    server.git().clone_of("default").push_file("a.conf", "a\n");
     let name = "outbound-transactional-relay-frankfurt-rack-12-slot-07-primary";
     let machine = Machine::named(&server, name);
     machine.ok("pull");

@@ -3,7 +3,7 @@
 use std::process::Stdio;
 
 use crate::fixture::machine::Machine;
-use crate::fixture::{Server, text};
+use crate::fixture::{Server, eventually, text};
 
 #[test]
 fn returns_when_the_last_node_runs_the_revision() {
@@ -12,7 +12,6 @@ fn returns_when_the_last_node_runs_the_revision() {
     let two = Machine::named(&server, "mta2");
     one.ok("pull");
     two.ok("pull");
-    assert_eq!(one.ok("nodes wait 1"), "All 2 nodes of default are running revision 1.\n");
     one.commit_file("new.conf", "new\n");
     one.ok("pull");
     let printed = one.fails(1, "nodes wait --timeout 0");
@@ -26,6 +25,7 @@ fn returns_when_the_last_node_runs_the_revision() {
     two.ok("pull");
     let waited = waiting.wait_with_output().unwrap();
     assert!(waited.status.success(), "{}", text(&waited));
+    assert_eq!(one.ok("nodes wait 1"), "All 2 nodes of default are running revision 1.\n");
     assert_eq!(one.ok("nodes wait HEAD global"), "All 2 nodes of global are running revision 1.\n");
 }
 
@@ -86,10 +86,19 @@ fn invalid_arguments_fail_immediately() {
 fn node_counts_as_running_a_revision_only_while_its_mail_server_is_healthy() {
     let server = Server::start();
     let node = Machine::named(&server, "mta1");
+    let settings = "nodes { confirm = 1 }\nrollout { bake = 0 }\n";
+    server.git().clone_of("global").push_file("ecconfigd.conf", settings);
     server.git().clone_of("default").push_file("a.conf", "a\n");
-    // It is down when the revision arrives, recovers, and goes down again without a new revision.
+    // The second pull learns that the revision is stable, after which a node no longer reverts it.
+    node.ok("pull");
+    node.ok("rollout wait");
+    node.ok("pull");
+    let reloads = node.reloads();
     for _ in 0..2 {
-        assert!(node.pull_while_down("true").status.success());
+        eventually("the node is unhealthy", || {
+            assert!(node.pull_while_down("true").status.success());
+            text(&node.run("nodes")).contains("unhealthy")
+        });
         for command in [
             "nodes",
             "nodes --failed",
@@ -103,5 +112,5 @@ fn node_counts_as_running_a_revision_only_while_its_mail_server_is_healthy() {
         assert_eq!(node.node_states("nodes default"), ["ok"]);
         node.ok("nodes wait --timeout 0");
     }
-    assert_eq!(node.reloads(), 0, "these files were already reloaded");
+    assert_eq!(node.reloads(), reloads, "these files were already reloaded");
 }

@@ -43,6 +43,8 @@ fn automatic_pull_is_skipped_while_the_working_copy_is_locked() {
 #[test]
 fn read_only_commands_do_not_wait_for_the_lock() {
     let server = Server::start();
+    server.git().clone_of("global").push_file("ecconfigd.conf", "rollout { bake = 0 }\n");
+    server.git().clone_of("default").push_file("a.conf", "1\n");
     let machine = Machine::of(&server);
     machine.ok("pull");
     let _held = lock_working_copy(&machine);

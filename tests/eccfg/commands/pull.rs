@@ -90,7 +90,7 @@ fn failed_reload_is_reported_after_the_files_are_updated() {
     assert_eq!(output.status.code(), Some(7));
     let printed = text(&output);
     assert!(
-        printed.contains("the files are up to date") && printed.contains("no such listener"),
+        printed.contains("the files are in place") && printed.contains("no such listener"),
         "{printed}"
     );
     assert_eq!(machine.read("new.conf"), "new\n");
@@ -110,7 +110,6 @@ fn next_pull_retries_a_failed_reload() {
     machine.ok("pull");
     assert_eq!(machine.reloads(), 1, "the reload is no longer pending");
     clone.push_file("new.conf", "newer\n");
-    assert_eq!(fails(), Some(7));
     machine.write_etc("cluster.boot", "cluster_name=default\nreload_config_on_update=false\n");
     machine.ok("pull");
     assert_eq!(machine.reloads(), 1, "cluster.boot disables the reload");

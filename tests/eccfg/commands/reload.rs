@@ -69,7 +69,7 @@ fn configured_command_must_exist_but_ec_console_is_optional() {
     let machine = Machine::of(&server);
     let peer = HealthyPeer::of(&server);
     for (reload, code, reason) in
-        [("/nowhere/ec_console x", 9, "not found"), ("/etc/passwd", 7, "denied")]
+        [("/nowhere/ec_console x", 9, "not found"), ("/etc/passwd", 9, "denied")]
     {
         let output = pull(&server, &machine, Some(reload));
         assert_eq!(output.status.code(), Some(code), "{}", text(&output));
@@ -110,6 +110,8 @@ fn node_with_reloads_disabled_is_not_shown_as_ok() {
 #[test]
 fn hook_receives_the_changed_paths_after_the_reload() {
     let server = Server::start();
+    let settings = "nodes { confirm = 1 }\nrollout { bake = 0 }\n";
+    server.git().clone_of("global").push_file("ecconfigd.conf", settings);
     let machine = Machine::of(&server);
     let calls = machine.root.join("calls");
     let hook = format!("echo \"hook: $(xargs)\" >>'{}'; test ! -e '{0}.fails'", calls.display());
@@ -120,7 +122,7 @@ fn hook_receives_the_changed_paths_after_the_reload() {
     let clone = server.git().clone_of("default");
     clone.write("a.conf", "1\n");
     clone.push_file("b.conf", "1\n");
-    assert_eq!(pull(), Some(0));
+    assert_eq!((pull(), pull()), (Some(0), Some(0)));
     clone.push_file("a.conf", "2\n");
     File::create(&fails).unwrap();
     assert_eq!(machine.pull_while_down(&reload).status.code(), Some(7));
@@ -131,18 +133,25 @@ fn hook_receives_the_changed_paths_after_the_reload() {
 }
 
 #[test]
-fn failed_hook_is_retried() {
+fn failed_hook_reverts_the_release_and_is_retried_for_the_revert() {
     let server = Server::start();
+    let clone = server.git().clone_of("default");
+    clone.push_file("a.conf", "1\n");
     let _peer = HealthyPeer::of(&server);
     let machine = Machine::of(&server);
-    machine.write_etc("environment", "ECCFG_HOOK='echo no route >&2; exit 3'\n");
-    server.git().clone_of("default").push_file("a.conf", "1\n");
-    for _ in 0..2 {
-        assert!(machine.fails(7, "pull").contains("ECCFG_HOOK failed\n  no route\n"));
-    }
-    assert!(machine.fails(1, "nodes").contains(": ECCFG_HOOK failed\n  no route\n"));
-    assert_eq!(machine.reloads(), 1);
-    machine.write_etc("environment", "ECCFG_HOOK='cat >/dev/null'\n");
     machine.ok("pull");
+    machine.write_etc("environment", "ECCFG_HOOK='echo no route >&2; exit 3'\n");
+    clone.push_file("a.conf", "2\n");
+    let printed = machine.fails(9, "pull");
+    assert!(
+        printed.contains("revision 3 failed in ECCFG_HOOK on this node\n  no route\n"),
+        "{printed}"
+    );
+    assert_eq!(machine.read("a.conf"), "1\n");
+
+    let input = machine.root.join("input");
+    machine.write_etc("environment", &format!("ECCFG_HOOK='cat >{}'\n", input.display()));
+    machine.ok("pull --auto");
+    assert_eq!(fs::read_to_string(input).unwrap(), "a.conf\n");
     machine.assert_clean();
 }

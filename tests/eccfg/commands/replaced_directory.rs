@@ -29,7 +29,7 @@ fn commands_warn_and_act_on_the_new_directory() {
     let machine = Machine::of(&server);
     push_two_files(&server, "1\n");
     let printed = in_directory(&machine, "default", "eccfg pull; ls; eccfg status; eccfg info");
-    assert!(printed.contains("failed to reload\n  /\n"), "{printed}");
+    assert!(printed.contains("is down\n  /\n"), "{printed}");
     assert_eq!(printed.matches("to enter the new directory, run `cd .`\n").count(), 2, "{printed}");
     assert!(!printed.contains("\na.conf\n"), "the shell itself cannot see them: {printed}");
     push_two_files(&server, "2\n");

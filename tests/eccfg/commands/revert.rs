@@ -140,8 +140,8 @@ fn next_pull_unloads_discarded_edits_that_an_update_has_loaded() {
     machine.ok("pull");
     assert_eq!(machine.reloads(), reloads + 1);
 
-    machine.write("default/common.conf", "# never loaded\n");
+    machine.write("default/common.conf", "# perhaps loaded by hand\n");
     machine.ok("revert default/common.conf");
     machine.ok("pull");
-    assert_eq!(machine.reloads(), reloads + 1);
+    assert_eq!(machine.reloads(), reloads + 2);
 }

@@ -25,9 +25,13 @@ fn catches_up_at_startup_and_follows_global() {
 
 #[test]
 #[ignore = "waits for the real interval of the health check"]
-fn mail_server_that_fails_between_rollouts_is_unhealthy_within_a_minute() {
+fn mail_server_that_fails_between_rollouts_is_unhealthy_after_the_confirm_time() {
     let server = Server::start();
+    let settings = "nodes { confirm = 5 }\nrollout { bake = 0 }\n";
+    server.git().clone_of("global").push_file("ecconfigd.conf", settings);
+    server.git().clone_of("default").push_file("a.conf", "1\n");
     let machine = machine(&server);
+    machine.ok("pull");
     let down = machine.root.join("down");
     let mut command = machine.eccfg(&["watch"]);
     command.env("ECCFG_HEALTH", format!("test ! -e {}", down.display()));

@@ -293,15 +293,14 @@ impl Comparison {
         let etc = self.machine.etc("");
         let saved = self.machine.root.join("saved");
         let _ = fs::remove_dir_all(&saved);
-        // eccfg never writes into an existing file, so hard links are enough.
-        succeeds(Command::new("cp").arg("-al").args([etc, saved]).output().unwrap());
+        succeeds(Command::new("cp").arg("-a").args([etc, saved]).output().unwrap());
     }
 
     fn restore(&self) {
         let etc = self.machine.etc("");
         let saved = self.machine.root.join("saved");
         fs::remove_dir_all(&etc).unwrap();
-        succeeds(Command::new("cp").arg("-al").args([saved, etc]).output().unwrap());
+        succeeds(Command::new("cp").arg("-a").args([saved, etc]).output().unwrap());
     }
 }
 

@@ -179,7 +179,8 @@ fn every_kind_of_failed_reload_reverts() {
     push(&server, "Max_Retries = 6");
     assert!(rejected_pull(&node).contains("Transaction aborted"));
     node.set_quirks("");
-    node.run("pull");
+    push(&server, "Max_Retries = 4");
+    succeeds(node.run("pull --retry"));
     node.set_quirks("reload-denied");
     push(&server, "Max_Retries = 5");
     assert!(rejected_pull(&node).contains("Not Authorized"));
@@ -219,11 +220,16 @@ fn unrecognized_answer_to_a_reload_is_recorded_and_reported_once() {
 
 #[test]
 fn dead_mail_server_is_unhealthy_even_if_the_client_exits_with_0() {
-    let (_server, mut node) = site("Max_Retries = 4");
+    let (server, mut node) = site("Max_Retries = 4");
+    let settings = "nodes { confirm = 1 }\nrollout { bake = 0 }\n";
+    server.git().clone_of("global").push_file("ecconfigd.conf", settings);
+    node.run("pull --auto");
     node.set_quirks("client-exits-0");
     node.stop();
-    node.run("pull --auto");
-    assert_eq!(node.machine.node_states("nodes"), ["unhealthy"]);
+    eventually("the confirm time has passed", || {
+        node.run("pull --auto");
+        node.machine.node_states("nodes") == ["unhealthy"]
+    });
 }
 
 #[test]

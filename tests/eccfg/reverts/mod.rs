@@ -9,11 +9,9 @@ use crate::fixture::machine::{ECCFG, HealthyPeer, Machine};
 use crate::fixture::{Clone, Server, eventually, private_mounts, succeeds, text};
 
 const WAVES: &str = "rollout { waves = ( \"100%\" ) bake = 600 }";
+/// A change is stable as soon as the node has loaded it.
+const NO_BAKE: &str = "rollout { bake = 0 }";
 const KILL_AGENT: &str = "kill -KILL $AGENT";
-/// For [`Site::on_small_disk`]: leaves plenty of space until the mail server loads `a1`, and none afterwards.
-const FLOOD_ON_A1: &str = r#"
-    mount -o remount,size=16m opt || exit
-    export ECCFG_RELOAD="cd $PWD; sh ./mail-server; ! grep -q a1 loaded || cat /dev/zero >opt/flood || true""#;
 
 /// A reload reads the `*.txt` files into `loaded`, and words in them have effects. While `writing` exists, the disk
 /// fills up during each check and reload.
@@ -30,7 +28,6 @@ cat opt/msys/ecelerity/etc/conf/*.txt | tee -a ever >loaded
 ! grep refused loaded || exit 1
 ! grep -q crash loaded || touch down
 ! grep -q hang loaded || sleep 100
-! grep -q flood loaded || cat /dev/zero >opt/flood || true
 "#;
 
 /// A server, and a node that has loaded `a.txt` and `b.txt`.
@@ -42,12 +39,6 @@ struct Site {
 
 impl Site {
     fn new(settings: &str) -> Self {
-        let site = Self::before_first_pull(settings);
-        succeeds(site.pull());
-        site
-    }
-
-    fn before_first_pull(settings: &str) -> Self {
         let server = Server::start();
         let clone = server.git().clone_of("default");
         clone.write("a.txt", "a1\n");
@@ -60,6 +51,7 @@ impl Site {
         site.use_commands(&["reload", "health", "restart"]);
         site.poison("bad");
         site.reload_by_hand();
+        succeeds(site.pull());
         site
     }
 
@@ -127,7 +119,6 @@ impl Site {
     fn on_small_disk(&self, script: &str) -> Option<String> {
         let wrapper = private_mounts()?;
         let setup = r#"
-            find opt -name ballast -exec truncate -s 2M {} +
             cp -a opt copy && mount -t tmpfs -o size=6m small opt && cp -a --sparse=never copy/. opt || exit
             pull() { ECCFG_PROBE=off "$0" --root "$PWD" pull --auto; }
         "#;
@@ -138,7 +129,7 @@ impl Site {
 }
 
 #[test]
-fn revert_sets_aside_only_the_edits_that_have_not_worked() {
+fn new_edits_fail_alone_and_the_release_goes_on_without_them() {
     let site = Site::new("");
     site.node.write("b.txt", "hotfix\n");
     site.node.write("c.txt", "untracked\n");
@@ -148,151 +139,101 @@ fn revert_sets_aside_only_the_edits_that_have_not_worked() {
     site.node.write("d.txt", "bad file\n");
 
     let printed = site.deploy("a3");
-    assert_eq!(site.loaded(), "a2 hotfix untracked", "{printed}");
+
+    assert!(printed.contains("failed with the uncommitted edits"), "{printed}");
+    assert_eq!(site.loaded(), "a3 hotfix untracked", "{printed}");
     assert_eq!(site.set_aside("b.txt"), ["hotfix\nbad draft\n"]);
     assert_eq!(site.set_aside("d.txt"), ["bad file\n"]);
     assert_eq!(site.node.ok("status"), "M    b.txt\n?    c.txt\n");
-    let details = site.node.node_details();
-    assert!(
-        details.contains("uncommitted edits to b.txt, c.txt, d.txt may be the cause"),
-        "{details}"
-    );
 }
 
 #[test]
-fn revert_keeps_an_edit_that_was_loaded_by_hand() {
+fn revert_keeps_an_edit_to_the_file_that_the_release_has_changed() {
     let site = Site::new("");
-    site.node.write("b.txt", "hotfix\n");
-    site.reload_by_hand();
-    let printed = site.deploy("hang");
+    site.deploy("a2\n\n\n\nend");
+    site.node.write("a.txt", "a2\n\n\n\nhotfix\n");
+
+    site.clone.push_file("a.txt", "hang\n\n\n\nend\n");
+    let printed = text(&site.pull());
+
     assert!(printed.contains("timed out after 2 s"), "{printed}");
-    assert_eq!(site.loaded(), "a1 hotfix");
+    assert_eq!(site.loaded(), "a2    hotfix b1");
+    assert!(site.set_aside("a.txt").is_empty(), "{printed}");
 }
 
 #[test]
-fn edits_return_if_they_are_not_the_cause() {
+fn edits_that_were_never_loaded_return_after_a_revert() {
     let site = Site::new(WAVES);
     site.deploy("a2");
-    site.node.write("b.txt", "hotfix\n");
+    site.node.write("b.txt", "draft\n");
     site.node.write("c.txt", "key\n");
-    site.poison("^a");
+    site.poison("a2");
+
     let printed = text(&site.pull());
-    assert_eq!(site.loaded(), "a1 hotfix key", "{printed}");
+
+    assert_eq!(site.loaded(), "a1 b1", "{printed}");
+    assert_eq!(site.node.ok("status"), "M    b.txt\n?    c.txt\n");
     assert!(site.set_aside("b.txt").is_empty());
 }
 
 #[test]
-fn revert_does_not_bring_back_a_discarded_edit() {
+fn file_that_each_reload_generates_prevents_neither_a_snapshot_nor_a_release() {
     let site = Site::new("");
-    site.node.write("b.txt", "temporary\n");
+    let script = format!("{MAIL_SERVER}date +%N >>opt/msys/ecelerity/etc/conf/generated\n");
+    fs::write(site.node.root.join("mail-server"), script).unwrap();
     site.deploy("a2");
-    site.node.write("b.txt", "b1\nrefused\n");
+    site.reload_by_hand();
     site.deploy("a3");
-    assert_eq!(site.loaded(), "a2 b1");
+
+    let printed = site.deploy("refused");
+
+    assert_eq!(site.loaded(), "a3 b1", "{printed}");
+    assert_eq!(site.loads("refused"), 1);
 }
 
 #[test]
-fn crashed_mail_server_is_restarted_and_does_not_see_the_change_again() {
+fn crashed_mail_server_is_restarted() {
     let site = Site::new("");
-    let _peer = HealthyPeer::of(&site.server);
     site.deploy("crash");
     assert_eq!(site.loaded(), "a1 b1");
     assert!(!site.node.root.join("down").exists());
+}
+
+#[test]
+fn crashed_mail_server_without_a_restart_command_keeps_its_snapshot() {
+    let site = Site::new("");
+    let _peer = HealthyPeer::of(&site.server);
+    site.use_commands(&["reload", "health"]);
+    let printed = site.deploy("crash");
+    assert!(printed.contains("the mail server is down"), "{printed}");
 
     site.clone.push_file("b.txt", "b2\n");
-    let printed = text(&site.pull());
-    assert!(
-        printed.contains("skipped, because it has the change with which revision 3"),
-        "{printed}"
-    );
-    assert_eq!(site.loads("crash"), 1);
-    site.deploy("fixed");
-    assert_eq!(site.loaded(), "fixed b2");
-}
-
-#[test]
-fn conflicting_edit_does_not_keep_a_stopped_release_live() {
-    let site = Site::new(WAVES);
-    site.deploy("a2");
-    site.node.write("a.txt", "draft\n");
-    site.node.write("b.txt", "hotfix\n");
-    site.node.ok("rollout abort");
-    succeeds(site.pull());
-    assert_eq!(site.loaded(), "a1 hotfix");
-    assert_eq!(site.set_aside("a.txt"), ["draft\n"]);
-    assert!(site.node.node_details().contains("Set aside:"));
-}
-
-#[test]
-fn node_without_a_server_keeps_its_release_after_the_bake_time() {
-    let mut site = Site::new(&WAVES.replace("600", "0"));
-    site.deploy("a2");
-    assert!(site.server.stop().success());
-    site.poison("a2");
     site.pull();
-    assert_eq!(site.loaded(), "a2 b1");
+    assert_eq!([site.node.read("a.txt"), site.node.read("b.txt")], ["a1\n", "b1\n"]);
+    fs::remove_file(site.node.root.join("down")).unwrap();
+    site.pull();
+    assert_eq!(site.loaded(), "a1 b1");
+    assert_eq!(site.loads("crash"), 1);
 }
 
 #[test]
-fn revert_without_a_server_names_the_revisions() {
-    let mut site = Site::new(WAVES);
-    site.deploy("a2");
-    assert!(site.server.stop().success());
-    // As after a crash between the end of the trial and the record of its result.
-    let file = site.node.etc(".eccfg/conf/state.json");
-    let mut state: serde_json::Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
-    let memory = &mut state["memory"];
-    memory["trial"] = memory["installed"].clone();
-    memory["installed"] = memory["last_stable"].clone();
-    fs::write(&file, state.to_string()).unwrap();
+fn edits_do_not_keep_a_stopped_release_live() {
+    // The first conflicts with the stable release, and the second fails the check.
+    for (path, edit) in [("a.txt", "draft\n"), ("b.txt", "invalid\n")] {
+        let site = Site::new(WAVES);
+        site.use_commands(&["reload", "check"]);
+        site.deploy("a2");
+        site.node.write(path, edit);
+        site.node.ok("rollout abort");
 
-    let printed = text(&site.pull());
+        let printed = text(&site.pull());
 
-    assert!(printed.contains("OK: default at revision 2, global at revision 2."), "{printed}");
-}
-
-#[test]
-fn change_that_fills_the_disk_is_reverted_and_remembered() {
-    for is_own_commit in [false, true] {
-        let site = Site::new("");
-        let _peer = HealthyPeer::of(&site.server);
-        if is_own_commit {
-            site.node.commit_file("a.txt", "flood\n");
-        } else {
-            site.clone.push_file("a.txt", "flood\n");
-        }
-        let Some(printed) = site.on_small_disk("pull; cat loaded; rm opt/flood; pull") else {
-            return;
-        };
-        assert!(
-            printed.contains("is full after the reload") && printed.contains("a1\nb1\n"),
-            "{printed}"
-        );
-        assert_eq!(site.loads("flood"), 1);
+        assert_eq!(site.loaded(), "a1 b1", "{printed}");
+        assert_eq!(site.loads(edit.trim()), 0);
+        let mut versions = site.set_aside(path);
+        versions.push(site.node.read(path));
+        assert!(versions.contains(&edit.to_owned()), "{printed}");
     }
-}
-
-#[test]
-fn disk_that_fills_during_a_revert_does_not_rule_out_the_stable_release() {
-    let site = Site::new(WAVES);
-    site.deploy("a2");
-    site.clone.push_file("a.txt", "bad\n");
-    eventually("the second candidate is assigned", || {
-        site.node.ok("rollout").contains("revision 4")
-    });
-    // The failed trial returns to the first candidate, from which the stable release gets a trial too.
-    let script = format!("{FLOOD_ON_A1}; pull; rm opt/flood && echo flooded; pull");
-    let Some(printed) = site.on_small_disk(&script) else { return };
-    assert_eq!(site.loads("bad"), 1, "{printed}");
-    assert_eq!(site.loaded(), "a1 b1", "{printed}");
-    assert!(printed.contains("flooded") && !printed.contains("revision 2 failed"), "{printed}");
-}
-
-#[test]
-fn first_release_that_fills_the_disk_fails_its_trial() {
-    let site = Site::before_first_pull("");
-    let Some(printed) = site.on_small_disk(&format!("{FLOOD_ON_A1}; pull")) else { return };
-    assert!(printed.contains("is full after the reload"), "{printed}");
 }
 
 #[test]
@@ -302,12 +243,25 @@ fn candidate_is_reverted_on_a_full_disk_without_a_server() {
     site.node.write("b.txt", "edited\n");
     assert!(site.server.stop().success());
     site.poison("a2");
-    let Some(printed) =
-        site.on_small_disk("find opt -name ballast -delete; cat /dev/zero >opt/flood; pull")
-    else {
-        return;
-    };
-    assert_eq!(site.loaded(), "a1 edited", "{printed}");
+    let script = "cat /dev/zero >opt/flood; pull; cat opt/*/*/etc/.eccfg/conf/set-aside/*/b.txt";
+    let Some(printed) = site.on_small_disk(script) else { return };
+    assert_eq!(site.loaded(), "a1 b1", "{printed}");
+    assert!(printed.contains("edited\n"), "{printed}");
+}
+
+#[test]
+fn stable_release_is_undone_while_it_keeps_filling_the_disk() {
+    let site = Site::new(NO_BAKE);
+    site.use_commands(&["reload", "health", "check"]);
+    site.deploy("a2");
+    site.node.ok("rollout wait");
+    let desk = Machine::new(&site.server);
+    desk.write_etc("cluster.boot", "cluster_name=default\nnode_name=desk\nautoupdate=false\n");
+    desk.bootstrap("");
+    succeeds(desk.run("revert-revision --yes 3"));
+    let script = "touch writing; cat /dev/zero >opt/flood; pull";
+    let Some(printed) = site.on_small_disk(script) else { return };
+    assert_eq!(site.loaded(), "a1 b1", "{printed}");
 }
 
 #[test]
@@ -318,161 +272,21 @@ fn node_reports_that_its_disk_is_read_only() {
     let Some(printed) = site.on_small_disk("mount -o remount,bind,ro opt; pull") else { return };
     let details = site.node.node_details();
     assert!(details.contains("Read-only file system"), "{printed}{details}");
-    eventually("the rollout stops", || site.node.ok("rollout").contains("stopped"));
 }
 
 #[test]
-fn undo_restarts_a_mail_server_that_died_after_its_trial() {
-    let site = Site::new("");
-    site.deploy("a2");
-    site.node.ok("rollout wait");
-    fs::write(site.node.root.join("down"), "").unwrap();
-    site.clone.push_file("a.txt", "a1\n");
-    eventually("the mail server runs again", || {
-        site.pull();
-        site.loaded() == "a1 b1"
-    });
-}
+fn interrupted_trial_is_repeated_once() {
+    for (kills, loaded) in [(1, "a2 b1"), (2, "a1 b1")] {
+        let site = Site::new(WAVES);
+        site.clone.push_file("a.txt", "a2\n");
+        (0..kills).for_each(|_| site.pull_with_reload(KILL_AGENT));
 
-#[test]
-fn stable_release_is_undone_while_it_keeps_filling_the_disk() {
-    // One file is swapped alone, and two take a new tree.
-    for other_file in ["b1\n", "b2\n"] {
-        let site = Site::new("");
-        site.use_commands(&["reload", "health", "check"]);
-        site.clone.write("b.txt", other_file);
-        site.deploy("a2");
-        site.node.ok("rollout wait");
-        site.clone.write("b.txt", "b1\n");
-        site.clone.push_file("a.txt", "a1\n");
-        let script = "touch writing; cat /dev/zero >opt/flood; pull; echo status $?";
-        let Some(printed) = site.on_small_disk(script) else { return };
-        assert_eq!(site.loaded(), "a1 b1", "{printed}");
-        assert!(printed.contains("status 0"), "{printed}");
+        let printed = text(&site.pull());
+
+        assert_eq!(site.loaded(), loaded, "{printed}");
+        let details = site.node.node_details();
+        assert_eq!(details.contains("interrupted twice"), kills == 2, "{details}");
     }
-}
-
-#[test]
-fn check_that_fails_with_space_left_still_fails_the_release() {
-    let site = Site::new("");
-    site.deploy("a2");
-    site.node.ok("rollout wait");
-    site.clone.push_file("a.txt", "a1\n");
-    let script = "cat /dev/zero >opt/flood; export ECCFG_CHECK=false; pull; echo status $?";
-    let Some(printed) = site.on_small_disk(script) else { return };
-    assert!(printed.contains("status 9"), "{printed}");
-}
-
-#[test]
-fn abort_does_not_load_a_draft_that_the_check_rejects() {
-    let site = Site::new(WAVES);
-    site.use_commands(&["reload", "check"]);
-    site.deploy("a2");
-    site.node.write("b.txt", "invalid\n");
-    site.node.write("c.txt", "hotfix\n");
-    site.node.ok("rollout abort");
-    succeeds(site.pull());
-    assert_eq!(site.loaded(), "a1 b1 hotfix");
-    assert_eq!(site.loads("invalid"), 0);
-    assert_eq!(site.set_aside("b.txt"), ["invalid\n"]);
-}
-
-#[test]
-fn draft_that_fails_the_check_does_not_rule_out_the_stable_release() {
-    let site = Site::new(WAVES);
-    site.use_commands(&["reload", "health", "check"]);
-    site.deploy("a2");
-    site.node.ok("rollout abort");
-    fs::write(site.node.root.join("down"), "").unwrap();
-    (0..3).for_each(|_| _ = site.pull());
-    site.node.write("b.txt", "invalid\n");
-    assert_eq!(site.pull().status.code(), Some(9));
-
-    site.node.write("b.txt", "b1\n");
-    fs::remove_file(site.node.root.join("down")).unwrap();
-    succeeds(site.pull());
-    assert_eq!(site.loaded(), "a1 b1");
-}
-
-#[test]
-fn mail_server_that_a_draft_has_crashed_can_be_started_by_hand() {
-    let site = Site::new("");
-    site.use_commands(&["reload", "health"]);
-    site.node.write("b.txt", "crash\n");
-    site.deploy("a2");
-    assert_eq!(site.node.read("b.txt"), "b1\n");
-    assert_eq!(site.set_aside("b.txt"), ["crash\n"]);
-}
-
-#[test]
-fn retried_revert_does_not_load_a_new_draft_that_the_check_rejects() {
-    let site = Site::new(WAVES);
-    site.use_commands(&["reload", "health", "check"]);
-    site.deploy("a2");
-    site.node.ok("rollout abort");
-    fs::write(site.node.root.join("down"), "").unwrap();
-    site.pull();
-
-    site.node.write("b.txt", "invalid\n");
-    fs::remove_file(site.node.root.join("down")).unwrap();
-    let printed = text(&site.pull());
-    assert_eq!(site.loads("invalid"), 0, "{printed}");
-    assert_eq!(site.loaded(), "a1 b1", "{printed}");
-    assert_eq!(site.set_aside("b.txt"), ["invalid\n"]);
-}
-
-#[test]
-fn node_whose_first_trial_was_unsuccessful_reverts_the_next_bad_release() {
-    for settings in ["", WAVES] {
-        for reload in ["false", KILL_AGENT] {
-            let site = Site::before_first_pull(settings);
-            site.pull_with_reload(reload);
-
-            let printed = site.deploy("refused");
-
-            assert_eq!(site.loaded(), "a1 b1", "{settings}, {reload}: {printed}");
-        }
-    }
-}
-
-#[test]
-fn interrupted_first_trial_is_repeated() {
-    let site = Site::before_first_pull(WAVES);
-    site.pull_with_reload(KILL_AGENT);
-
-    succeeds(site.pull());
-
-    assert_eq!(site.loads("a1"), 2);
-}
-
-#[test]
-fn interrupted_stable_release_can_be_retried_during_a_stop() {
-    let site = Site::before_first_pull(WAVES);
-    site.pull_with_reload(KILL_AGENT);
-    site.poison("a1");
-    let printed = text(&site.pull());
-    assert!(printed.contains("eccfg pull --retry"), "{printed}");
-    site.clone.push_file("a.txt", "a2\n");
-    site.node.ok("rollout abort");
-    site.poison("bad");
-
-    site.node.ok("pull --retry");
-}
-
-#[test]
-fn mail_server_that_starts_only_with_a_fix_is_restarted_in_the_same_pull() {
-    let site = Site::new("");
-    let _peer = HealthyPeer::of(&site.server);
-    site.use_commands(&["reload", "health"]);
-    site.deploy("crash");
-    let script = MAIL_SERVER.replace("rm -f down", "grep -q fix opt/*/*/etc/conf/a.txt && rm down");
-    fs::write(site.node.root.join("mail-server"), script).unwrap();
-    site.use_commands(&["reload", "health", "restart"]);
-    site.clone.push_file("a.txt", "fix\n");
-
-    let printed = text(&site.pull());
-
-    assert_eq!(site.loaded(), "fix b1", "{printed}");
 }
 
 #[test]
@@ -485,4 +299,60 @@ fn node_that_joins_during_a_wave_starts_with_the_stable_release() {
     assert_eq!(node.read("a.txt"), "a1\n");
     node.ok("pull");
     assert_eq!(node.read("a.txt"), "a2\n");
+}
+
+#[test]
+fn tree_that_could_not_be_copied_after_its_trial_is_copied_before_the_next() {
+    let site = Site::new(NO_BAKE);
+    let obstacle = site.node.etc(".eccfg/conf/set-aside");
+    fs::remove_dir(&obstacle).unwrap();
+    fs::write(&obstacle, "").unwrap();
+    assert!(site.deploy("a2").contains("cannot keep a copy"));
+    fs::remove_file(obstacle).unwrap();
+
+    let printed = site.deploy("refused");
+
+    assert!(printed.contains("reverted to revision 3"), "{printed}");
+}
+
+#[test]
+fn health_is_reported_after_a_boot_and_without_automatic_updates() {
+    let site = Site::new(NO_BAKE);
+    let state = site.node.etc(".eccfg/conf/state.json");
+    let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap();
+    fs::write(&state, fs::read_to_string(&state).unwrap().replace(boot.trim(), "earlier")).unwrap();
+    succeeds(site.pull());
+    assert_eq!(site.node.node_states("nodes"), ["ok"]);
+
+    site.node.write_etc("cluster.boot", "cluster_name=default\nnode_name=mta1\nautoupdate=false\n");
+    site.poison("a1");
+    // Otherwise the next check would be due in 20 seconds.
+    fs::remove_file(site.node.etc(".eccfg/conf/health-checked")).unwrap();
+    site.node.while_watching(|| {
+        eventually("the node is unhealthy", || site.node.node_states("nodes") == ["unhealthy"]);
+    });
+}
+
+#[test]
+fn undo_of_the_first_commit_does_not_load_the_templates() {
+    let site = Site::new(NO_BAKE);
+
+    let printed = text(&site.node.run("revert-revision --yes 2"));
+
+    assert!(printed.contains("only the sample configuration"), "{printed}");
+    assert_eq!(site.node.read("a.txt"), "a1\n");
+}
+
+#[test]
+fn revert_runs_the_hook_that_the_health_depends_on() {
+    let site = Site::new("");
+    let root = site.node.root.display();
+    let commands = format!(
+        "ECCFG_RELOAD=true\nECCFG_HOOK='sh {root}/mail-server'\nECCFG_HEALTH='sh {root}/mail-server health'\n"
+    );
+    site.node.write_etc("environment", &commands);
+
+    let printed = site.deploy("bad");
+
+    assert_eq!(site.loaded(), "a1 b1", "{printed}");
 }

@@ -45,13 +45,13 @@ report() { # [CURL OPTION...]
 present=$(git -C "$clone" rev-parse HEAD)
 global=$(git -C "$clone-3" rev-parse HEAD)
 node='"node":"mta1","subcluster":"default","instance":1,"version":"1.0.0"'
-healthy='"health":"healthy","has_mail_server":true,"updates":"watch"'
+healthy='"health":"healthy","stable_works":true,"has_mail_server":true,"updates":"watch"'
 printf -v current '{"own":"%s","global":"%s"}' "$present" "$global"
-epoch=$(report --data "{$node,\"agent\":{\"current\":$current,$healthy}}" | grep -o '"epoch":[0-9]*')
+epoch=$(report --data "{$node,\"agent\":{\"checked_out\":$current,$healthy}}" | grep -o '"epoch":[0-9]*')
 check "another revision" commit "$clone" default/d.conf "d"
 printf -v rejected '{"own":"%s","global":"%s"}' "$(git -C "$clone" rev-parse HEAD)" "$global"
-printf -v agent '{"handled":{%s,"generation":1,"release":%s},"current":%s,"failed":%s,%s}' \
-    "$epoch" "$rejected" "$current" "{\"release\":$rejected,\"attempt\":0,\"generation\":1}" "$healthy"
+printf -v agent '{"handled":{%s,"generation":1,"release":%s,"obstacle":"rejected"},"checked_out":%s,%s}' \
+    "$epoch" "$rejected" "$current" "$healthy"
 rollout_stops() {
     report --output /dev/null --data "{$node,\"agent\":$agent}" &&
         is_explained "Rollout of revision .* of default has stopped"

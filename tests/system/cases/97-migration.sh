@@ -48,7 +48,6 @@ old_commit() { # TEXT
 new_commit() { # HOST TEXT
     eccfg_at "$1" pull && write "$1" default/ecelerity.conf "$2" && eccfg_at "$1" commit --message "$2" default/ecelerity.conf
 }
-# Without waves, `eccfg rollout status` shows the newest revision as stable before the nodes have confirmed it.
 is_stable() { # REVISION
     at manager in_host grep -E "\"stable\":\{\"own\":\{[^}]*\"revision\":$1," /var/ecconfigd/repo/default/ecconfigd-orders.json
 }

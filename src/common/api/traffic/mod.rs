@@ -85,6 +85,7 @@ impl TrafficReport {
     Debug,
     PartialEq,
     Eq,
+    Hash,
     PartialOrd,
     Ord,
     Serialize,
@@ -121,6 +122,7 @@ pub enum GateMetric {
     Debug,
     PartialEq,
     Eq,
+    Hash,
     PartialOrd,
     Ord,
     Serialize,
@@ -140,7 +142,7 @@ pub enum GateVerdict {
 }
 
 /// The traffic of a group of nodes within one window.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct GateFigures {
     /// The number of nodes that have supplied counts.
@@ -154,7 +156,7 @@ pub struct GateFigures {
 }
 
 /// The result of one gate.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct GateResult {
     /// What was measured.
     pub metric: GateMetric,

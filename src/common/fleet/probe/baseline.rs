@@ -29,9 +29,6 @@ pub struct ProbeBaseline {
     /// The listeners that other hosts could reach before the change.
     #[serde(default)]
     public: Vec<SocketAddr>,
-    /// The ports that had only loopback listeners before the change.
-    #[serde(default)]
-    pub private_ports: Vec<u16>,
     /// A port for inbound mail that the new configuration keeps only on loopback addresses. No session from this node
     /// can show that.
     #[serde(default)]
@@ -64,7 +61,6 @@ impl ProbeBaseline {
             reply_timeout,
             has_command: false,
             public: Vec::new(),
-            private_ports: Vec::new(),
             hidden_port: None,
             rules: rules.clone(),
         }
@@ -74,13 +70,6 @@ impl ProbeBaseline {
     pub fn note_public(&mut self, listeners: &[SmtpListener]) {
         let endpoints = listeners.iter().map(|listener| listener.endpoint);
         self.public = endpoints.filter(|endpoint| !endpoint.ip().is_loopback()).collect();
-        self.private_ports = listeners.iter().map(|listener| listener.endpoint.port()).collect();
-        self.private_ports.retain(|port| self.public.iter().all(|public| public.port() != *port));
-    }
-
-    /// Lets the change take some ports away from other hosts. Must come before [`Self::follow_listeners`].
-    pub fn allow_hiding(&mut self, may_hide: impl Fn(u16) -> bool) {
-        self.public.retain(|public| !may_hide(public.port()));
     }
 
     /// Whether this check is part of the baseline.

@@ -10,11 +10,9 @@
 //! | `certificate` | whether a certificate is valid, and can replace another |
 //! | `baseline` | what worked before a change |
 //! | `strikes` | when repeated failures revert the change |
-//! | `control` | whether a release that had no trial is at fault |
 
 mod baseline;
 mod certificate;
-mod control;
 mod round;
 mod strikes;
 mod target;
@@ -26,7 +24,6 @@ use ecconfigd_settings::Settings;
 
 pub use baseline::ProbeBaseline;
 pub use certificate::ServerCertificate;
-pub use control::{ControlVerdict, ProbeControl};
 pub use round::{CheckOutcome, CheckResult, ProbeRound, is_about_helo};
 pub use strikes::{ProbeStrikes, ProbeVerdict, STRIKES};
 pub use target::{InvalidListener, ProbeCheck, ProbeTarget, parse_listeners, targets};

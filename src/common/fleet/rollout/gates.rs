@@ -1,77 +1,80 @@
 //! Which nodes the gates compare, how often, and what their verdict does to a wave. [`canary`] has the statistics.
 //!
-//! A verdict depends only on the nodes' latest reports, so a new leader reaches the same one.
-//!
 //! A gate compares one measure of the mail, such as the share of rejections, between the nodes that the current wave
-//! has updated and other nodes. The verdict on a wave is that of its worst gate.
+//! has updated and other nodes. The verdict on a wave is that of its worst gate. It depends only on the nodes' latest
+//! reports, so a new leader reaches the same one.
 
-use std::mem::{Discriminant, discriminant};
 use std::time::Duration;
 
 use ecconfigd_api::{GateVerdict, NodeSample, Timestamp, WaveVerdict};
-use ecconfigd_settings::InconclusivePolicy;
+use ecconfigd_settings::{GateMode, InconclusivePolicy};
 
-use super::plan::{GatePlan, NEXT_POLL};
-use super::progress::{NodeProgress, Progress};
-use super::state::{Rollout, Stage};
-use crate::canary::{self, MAX_NODES, NodeSeries};
+use super::plan::NEXT_POLL;
+use super::planner::PlannerInput;
+use super::progress::{NodeProgress, Progress, Tally};
+use super::state::{Rollout, RolloutState};
+use crate::canary::{self, GateThresholds, MAX_NODES, NodeSeries};
 
 /// How long a verdict is used before the traffic is analyzed again.
 const ANALYSIS_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The leader's latest analysis of a rollout.
-#[derive(Debug, Default)]
-pub(super) struct GateWatch {
+/// The leader's latest analysis of the current wave.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct GateAnalysis {
     analyzed: Timestamp,
-    /// The wave's number and its stage at that time.
-    wave_and_stage: Option<(usize, Discriminant<Stage>)>,
-    verdict: Option<WaveVerdict>,
+    /// Since when the wave has waited for no node.
+    baked: Option<Timestamp>,
+    /// `None` if gates do not apply to the wave.
+    pub(super) verdict: Option<WaveVerdict>,
 }
 
-/// What happens to a wave whose bake time is over.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum GateAction {
+/// What the gates mean for the current wave, apart from an enforced failure, which stops the rollout at any time.
+#[derive(Clone, Copy)]
+pub(super) enum GateAction<'a> {
     Continue,
     Wait,
-    Pause,
-    Stop,
+    /// The verdict has become final.
+    Record {
+        verdict: &'a WaveVerdict,
+        pauses: bool,
+    },
+    Stop(&'a WaveVerdict),
 }
 
-impl GateWatch {
-    /// The verdict on the current wave; `None` if gates do not apply to it.
-    pub(super) fn verdict(&self, rollout: &Rollout) -> Option<&WaveVerdict> {
-        let verdict = self.verdict.as_ref()?;
-        (verdict.wave == rollout.waves.len() && !rollout.is_finished()).then_some(verdict)
-    }
-
-    /// Makes the next [`Self::analyze_if_due`] use the latest reports.
-    pub(super) fn invalidate_cache(&mut self) {
-        self.wave_and_stage = None;
-    }
-
-    /// Returns the verdict on the current wave, or `None` if gates do not apply to it. The cached verdict is used
-    /// unless it is old or the rollout has moved on. A failure is final for its wave, and is never analyzed again.
-    pub(super) fn analyze_if_due(
+impl GateAnalysis {
+    /// Analyzes the traffic, unless the last verdict is recent and the wave has not moved on.
+    pub(super) fn update(
         &mut self,
-        rollout: &Rollout,
+        input: &PlannerInput<'_>,
+        name: &str,
+        state: &RolloutState,
         nodes: &[NodeProgress<'_>],
-        now: Timestamp,
-    ) -> Option<&WaveVerdict> {
-        if rollout.is_finished() {
-            return None;
+    ) {
+        // Until the leader has collected the members' reports, it would compare the traffic of only some nodes.
+        let has_gates = state.traffic_interval.is_some() && input.has_asked_all_members;
+        let rollout = state.rollout.as_ref().filter(|_| has_gates);
+        // Waiting for the traffic of a wave without mail servers would be pointless.
+        let Some(rollout) =
+            rollout.filter(|rollout| wave_mail_servers(rollout, nodes).next().is_some())
+        else {
+            *self = Self::default();
+            return;
+        };
+        if self.verdict.as_ref().is_some_and(|verdict| verdict.wave != rollout.waves.len()) {
+            *self = Self::default();
         }
-        let gates = rollout.plan.gates.as_ref()?;
-        let wave_and_stage = Some((rollout.waves.len(), discriminant(&rollout.stage)));
-        // The nodes that a verdict is about may have been removed or held since.
-        let is_wave_empty = wave_mail_servers(rollout, nodes).next().is_none();
-        let is_due = self.wave_and_stage != wave_and_stage
-            || is_wave_empty
-            || now.after(self.analyzed) >= ANALYSIS_INTERVAL;
-        if is_due && !self.verdict(rollout).is_some_and(has_failed) {
-            let verdict = analyze(gates, rollout, nodes, now);
-            *self = Self { analyzed: now, wave_and_stage, verdict };
+
+        let wave = &rollout.waves[rollout.current()];
+        let is_baked =
+            wave.reached == Some(wave.limit) && !nodes.iter().any(NodeProgress::is_awaited);
+        let is_due = self.verdict.is_none()
+            || is_baked != self.baked.is_some()
+            || input.now.after(self.analyzed) >= ANALYSIS_INTERVAL;
+        self.baked = is_baked.then(|| self.baked.unwrap_or(input.now));
+        if is_due {
+            self.analyzed = input.now;
+            self.verdict = Some(analyze(input, name, state, rollout, nodes));
         }
-        self.verdict(rollout)
     }
 }
 
@@ -79,21 +82,42 @@ pub(super) fn has_failed(verdict: &WaveVerdict) -> bool {
     verdict.verdict == GateVerdict::Failed
 }
 
-/// What a verdict does to its wave. `can_wait` is whether the bake time may still be extended to see more mail.
-pub(super) fn action(gates: &GatePlan, verdict: &WaveVerdict, can_wait: bool) -> GateAction {
-    if !gates.is_enforced {
+/// A failure is acted on at once. Any other verdict can still change, and so counts only when the nodes have confirmed.
+pub(super) fn action<'a>(tally: &Tally<'a>) -> GateAction<'a> {
+    let Some(verdict) = &tally.timers.gates.verdict else { return GateAction::Continue };
+    let record = |pauses| GateAction::Record { verdict, pauses };
+    let recorded = tally.rollout.final_verdict();
+    if has_failed(verdict) && !recorded.is_some_and(has_failed) {
+        return record(false);
+    }
+    if recorded.is_some() {
         return GateAction::Continue;
     }
-    match verdict.verdict {
-        GateVerdict::Passed => GateAction::Continue,
-        GateVerdict::Failed => GateAction::Stop,
-        GateVerdict::Inconclusive if can_wait => GateAction::Wait,
-        GateVerdict::Inconclusive => match gates.on_inconclusive {
-            InconclusivePolicy::Continue => GateAction::Continue,
-            InconclusivePolicy::Pause => GateAction::Pause,
-            InconclusivePolicy::Stop => GateAction::Stop,
-        },
+    let Some(deadline) = deadline(tally) else { return GateAction::Wait };
+    if !verdict.is_enforced || verdict.verdict == GateVerdict::Passed {
+        return record(false);
     }
+    if tally.input.now < deadline {
+        return GateAction::Wait;
+    }
+    match tally.input.settings.rollout.of(tally.name).on_inconclusive {
+        InconclusivePolicy::Continue => record(false),
+        InconclusivePolicy::Pause => record(true),
+        InconclusivePolicy::Stop => GateAction::Stop(verdict),
+    }
+}
+
+/// Until when inconclusive gates extend the bake time. `None` while the wave waits for nodes.
+pub(super) fn deadline(tally: &Tally<'_>) -> Option<Timestamp> {
+    let wait = tally.input.settings.rollout.of(tally.name).gate_wait;
+    let end = tally.timers.gates.baked?.plus(Duration::from_secs(wait.into()));
+    // Members that have restarted have no series until the nodes report again.
+    Some(end.max(tally.timers.since.plus(max_report_delay(tally.state))))
+}
+
+/// The time within which every node that holds a long poll reports its traffic.
+fn max_report_delay(state: &RolloutState) -> Duration {
+    2 * Duration::from_secs(state.traffic_interval.unwrap_or(0).into())
 }
 
 /// The mail servers of the current wave that count and have not failed.
@@ -101,39 +125,42 @@ pub(super) fn wave_mail_servers<'a, 'b>(
     rollout: &Rollout,
     nodes: &'a [NodeProgress<'b>],
 ) -> impl Iterator<Item = &'a NodeProgress<'b>> + Clone + use<'a, 'b> {
-    let current = rollout.waves.len();
+    let current = Some(rollout.current());
     nodes.iter().filter(move |node| {
-        node.wave.is_some_and(|index| index + 1 == current)
-            && node.is_counted()
-            && !node.has_failed()
-            && node.node.agent.has_mail_server
+        node.wave == current && node.is_mail_server && node.is_counted() && !node.has_failed()
     })
 }
 
-/// Compares the traffic of the current wave's updated mail servers with that of other nodes. Returns `None` if the wave
-/// has no mail server, because waiting for its traffic would be pointless.
+/// Compares the traffic of the current wave's updated mail servers with that of other nodes.
 fn analyze(
-    gates: &GatePlan,
+    input: &PlannerInput<'_>,
+    name: &str,
+    state: &RolloutState,
     rollout: &Rollout,
     nodes: &[NodeProgress<'_>],
-    now: Timestamp,
-) -> Option<WaveVerdict> {
-    let mut mail_servers = wave_mail_servers(rollout, nodes).peekable();
-    mail_servers.peek()?;
-    let confirmed = mail_servers.filter(|node| node.has_confirmed());
+) -> WaveVerdict {
+    let settings = input.settings.rollout.of(name);
+    let thresholds = GateThresholds {
+        rejected: settings.gate_rejected,
+        deferred: settings.gate_deferred,
+        failed: settings.gate_failed,
+        min_messages: settings.gate_min_messages.into(),
+    };
+    let updated = wave_mail_servers(rollout, nodes).filter(|node| node.runs_candidate());
     let mut sample = NodeSample::default();
-    confirmed.clone().for_each(|node| sample.add(&node.node.node));
+    updated.clone().for_each(|node| sample.add(node.name));
 
-    let updated: Vec<_> = confirmed.filter_map(|node| series(node, now)).take(MAX_NODES).collect();
-    let others = control_group(gates, rollout, nodes, now);
-    let results = canary::analyze(&updated, &others, &gates.thresholds(), rollout.plan.bake);
-    Some(WaveVerdict {
+    let updated: Vec<_> =
+        updated.filter_map(|node| series(node, input.now)).take(MAX_NODES).collect();
+    let others = control_group(state, rollout, nodes, input.now);
+    let results = canary::analyze(&updated, &others, &thresholds, state.bake);
+    WaveVerdict {
         wave: rollout.waves.len(),
         verdict: canary::overall_verdict(&results),
-        is_enforced: gates.is_enforced,
+        is_enforced: settings.gates == GateMode::Enforce,
         nodes: sample,
         results,
-    })
+    }
 }
 
 /// The traffic to compare the current wave with: that of the nodes that no wave has reached. If there is none, as in
@@ -142,32 +169,30 @@ fn analyze(
 /// Nodes that do not count in the rollout are left out, because a forged report could pass a change by feigning an
 /// outage.
 fn control_group<'a>(
-    gates: &GatePlan,
+    state: &RolloutState,
     rollout: &Rollout,
     nodes: &[NodeProgress<'a>],
     now: Timestamp,
 ) -> Vec<NodeSeries<'a>> {
+    let max_age = max_report_delay(state) + NEXT_POLL;
     let recent_series_of = |is_selected: &dyn Fn(&NodeProgress<'a>) -> bool| -> Vec<_> {
-        let is_recent =
-            |node: &NodeProgress<'a>| now.after(node.seen) <= gates.max_report_delay() + NEXT_POLL;
-        let nodes = nodes.iter().filter(|node| is_selected(node) && is_recent(node));
-        nodes.filter_map(|node| series(node, now)).take(MAX_NODES).collect()
+        let series =
+            nodes.iter().filter(|node| is_selected(node)).filter_map(|node| series(node, now));
+        series.filter(|series| u64::from(series.age) <= max_age.as_secs()).take(MAX_NODES).collect()
     };
-    // A node that is ahead has the change too, which would make its effect look like an outage.
-    let is_ahead = |node: &NodeProgress<'a>| {
-        let current = node.node.agent.current;
-        current == rollout.candidate.id() || rollout.has_superseded(current)
+    // A node that still has a replaced candidate has the change too, which would make its effect look like an outage.
+    let runs_stable = |node: &NodeProgress<'a>| {
+        node.report.is_some_and(|report| report.agent.loaded == Some(state.stable.id()))
     };
-    let pending = recent_series_of(&|node| node.progress == Progress::Pending && !is_ahead(node));
+    let pending = recent_series_of(&|node| node.progress == Progress::Pending && runs_stable(node));
     if !pending.is_empty() {
         return pending;
     }
-    let is_earlier = |index: usize| index + 1 < rollout.waves.len();
-    recent_series_of(&|node| node.has_confirmed() && node.wave.is_some_and(is_earlier))
+    recent_series_of(&|node| node.runs_candidate() && node.wave < Some(rollout.current()))
 }
 
 fn series<'a>(node: &NodeProgress<'a>, now: Timestamp) -> Option<NodeSeries<'a>> {
-    let report = node.node.series()?;
-    let age = now.seconds().saturating_sub(node.seen.seconds());
-    Some(NodeSeries { report, age: u32::try_from(age).unwrap_or(u32::MAX) })
+    let observation = node.report?;
+    let age = now.seconds().saturating_sub(observation.seen.seconds());
+    Some(NodeSeries { report: observation.series()?, age: u32::try_from(age).unwrap_or(u32::MAX) })
 }

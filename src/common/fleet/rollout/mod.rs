@@ -1,19 +1,22 @@
 //! The rollout planner: decides which release each node should run. `docs/rollouts.md` lists its guarantees.
 //!
+//! Each subcluster has a *stable* release, and at most one *candidate*. A *rollout* sends the candidate to the nodes in
+//! *waves*, and makes it stable. A *direct* rollout has one wave of all nodes. A rollout that fails leaves a *stop*,
+//! which holds back its changes until a person undoes or retries them.
+//!
 //! | file | contents |
 //! |---|---|
 //! | `state` | the replicated state of one subcluster, and the assignment that follows from it |
-//! | `change` | the commits and options of a change, and which other changes those cover |
-//! | `plan` | the waves and limits of a rollout |
+//! | `change` | the commits and options of a change, and whether it is pending |
+//! | `plan` | what the settings mean for a rollout: its waves, bake time and deadlines |
 //! | `nodes` | the leader's table of node reports |
 //! | `planner` | one planning step: the inputs, the order of decisions, and the effects |
-//! | `releases` | when a rollout starts and completes, across subclusters |
+//! | `queue` | when a rollout starts, is replaced, and ends |
 //! | `stops` | what a stop holds back, and what ends it |
-//! | `waves` | when a wave reaches more nodes, and when it passes |
-//! | `majority` | when a release that all nodes get at once is confirmed, and when it has failed |
-//! | `windows` | whether a maintenance window is open, and when that changes |
-//! | `gates` | whose traffic is compared, and what the verdict does to a wave |
 //! | `progress` | whether a node counts, and whether it has confirmed or failed |
+//! | `waves` | when a wave reaches more nodes, passes or fails |
+//! | `gates` | whose traffic is compared, and what the verdict does to a wave |
+//! | `windows` | whether a maintenance window is open, and when that changes |
 //! | `command` | what administrators can request |
 //! | `status` | what a rollout is waiting for |
 //! | `series` | the time series of a rollout's traffic |
@@ -21,26 +24,29 @@
 mod change;
 mod command;
 mod gates;
-mod majority;
 mod nodes;
 mod plan;
 mod planner;
 mod progress;
-mod releases;
+mod queue;
 mod series;
 mod state;
 mod status;
 mod stops;
+#[cfg(test)]
+mod tests;
 mod waves;
 mod windows;
 
-pub use change::{ChangeLog, ChangeOptions, ChangePart, CommittedChange, StopId, reverted};
+pub use change::{
+    ChangeLog, ChangeOptions, ChangePart, CommittedChange, PendingChange, pending_changes, reverted,
+};
 pub use command::{CommandError, PlannerCommand};
 pub use nodes::{MAX_TABLE_SERIES, NodeObservation, NodeTable};
-pub use plan::{Plan, PlanError, PlanRequest, groups_of, has_gates, is_frozen};
+pub use plan::groups_of;
 pub use planner::{Planner, PlannerInput, PlannerStep, RolloutEvent};
 pub use series::{StoredSeries, TrafficRecorder, TrafficSeries};
-pub use state::{ReleaseHeads, RepositoryHead, RolloutState, RolloutStates};
-pub use status::{MAX_RESTARTS, add_window, replicated_status, waiting_changes};
-pub use stops::{retried_subclusters, stop_ids, stop_to_retry};
-pub use windows::{TimeZones, awaits_window};
+pub use state::{RolloutState, RolloutStates, stable_global};
+pub use status::{add_window, replicated_status};
+pub use stops::retried_subclusters;
+pub use windows::TimeZones;

@@ -6,12 +6,10 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 
-use ecconfigd_api::{AgentReport, NodeFailure, NodeHealth, NodeReport, Timestamp, TrafficReport};
-use ecconfigd_git::protocol::Id;
+use ecconfigd_api::{AgentReport, NodeFailure, NodeReport, Timestamp, TrafficReport};
 use serde::{Deserialize, Serialize};
 
 use super::plan::bucket_of;
-use crate::node_state::{MailServerState, is_about_other_release};
 
 /// Maximum length of [`NodeTable::removed`].
 const MAX_REMOVED: usize = 1024;
@@ -32,9 +30,6 @@ pub struct NodeObservation {
     pub seen: Timestamp,
     /// Whether the report was authenticated with the node's key.
     pub has_key: bool,
-    /// The commit that the node has fetched since this report, if any.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub fetched: Option<Id>,
     /// The node's releases and health.
     pub agent: AgentReport,
     /// Whether the mail server needs a restart.
@@ -56,7 +51,6 @@ impl NodeObservation {
             subcluster: report.subcluster.clone(),
             seen,
             has_key,
-            fetched: None,
             agent: report.agent,
             needs_restart: report.restart.is_some(),
             error: report.error.clone(),
@@ -65,25 +59,12 @@ impl NodeObservation {
         }
     }
 
-    /// Whether the node vouches for its checked-out release.
-    pub(super) fn is_healthy(&self) -> bool {
-        // Without a mail server, `health` says whether the files have passed the node's check.
-        self.agent.health == NodeHealth::Healthy
-            && MailServerState::of(&self.agent) == MailServerState::Running
-            && !self.has_error()
-    }
-
-    /// Whether the node reports an error with its checked-out release.
-    pub(super) fn has_error(&self) -> bool {
-        self.error.is_some() && !is_about_other_release(&self.agent, self.failure.as_deref())
-    }
-
     /// The traffic, if it is more than one total.
     pub(super) fn series(&self) -> Option<&TrafficReport> {
         self.traffic.as_deref().filter(|traffic| traffic.intervals.len() > 1)
     }
 
-    /// Whether the observations differ at most in their time, fetch and traffic, which change all the time and need no
+    /// Whether the observations differ at most in their time and traffic, which change all the time and need no
     /// immediate planning step.
     pub fn has_same_status(&self, other: &Self) -> bool {
         let Self {
@@ -91,7 +72,6 @@ impl NodeObservation {
             subcluster,
             seen: _,
             has_key,
-            fetched: _,
             agent,
             needs_restart,
             error,
@@ -185,12 +165,9 @@ impl NodeTable {
             .map(|(bucket, node)| (*bucket, node))
     }
 
-    pub(crate) fn has_mail_server(&self) -> bool {
-        self.nodes.values().flat_map(BTreeMap::values).any(|node| node.agent.has_mail_server)
-    }
-
-    pub(crate) fn was_removed(&self, bucket: u64) -> bool {
-        self.removed.contains(&bucket)
+    /// Whether an administrator has removed the node, and it has not reported since.
+    pub(crate) fn was_removed(&self, node: &str) -> bool {
+        self.removed.contains(&bucket_of(node)) && self.get(node).is_none()
     }
 
     /// Bounds the table's memory by reducing series to a single total. Each subcluster keeps the series that its gates

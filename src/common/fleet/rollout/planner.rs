@@ -1,19 +1,22 @@
-//! One planning step. The leader runs it after every commit, report and command, and at least once a second.
+//! One planning step. The leader runs it after every commit, report and command, and once a second while it waits.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use ecconfigd_api::{Release, RolloutOutcome, RolloutStatus, RolloutStop, Timestamp, WaveVerdict};
+use ecconfigd_api::{
+    NumberedCommit, Release, RolloutStatus, RolloutStop, Timestamp, UpdateMethod, WaveVerdict,
+};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_settings::Settings;
 
-use super::change::ChangeLog;
+use super::change::{ChangeLog, PendingChange};
 use super::command::{self, CommandError, PlannerCommand};
 use super::nodes::{NodeObservation, NodeTable};
-use super::progress::NodeProgress;
-use super::state::{ReleaseHeads, RepositoryHead, RolloutState, RolloutStates, Track};
-use super::waves::{self, WaveTimers};
+use super::progress::{Tally, Timers};
+use super::state::{RolloutState, RolloutStates, stable_global};
 use super::windows::TimeZones;
-use super::{majority, releases, status, stops};
+use super::{plan, queue, status, stops, waves};
+use crate::OFFLINE_AFTER;
 
 /// Everything that a planning step depends on.
 #[derive(Clone, Copy)]
@@ -26,18 +29,18 @@ pub struct PlannerInput<'a> {
     pub leading_since: Timestamp,
     /// See [`ecconfigd_api::Assignment::epoch`].
     pub epoch: u64,
-    /// The replicated state.
+    /// The replicated state of the subclusters in `heads`.
     pub states: &'a RolloutStates,
     /// The newest revision of each subcluster that has one, including `global`. They must have been read together, so
     /// that they contain either both halves of a commit or neither.
-    pub heads: &'a BTreeMap<String, RepositoryHead>,
+    pub heads: &'a BTreeMap<String, NumberedCommit>,
     /// The settings of the `global` revision in `heads`.
     pub settings: &'a Settings,
     /// The time zones of the maintenance windows in `settings`.
     pub zones: &'a TimeZones,
     /// The nodes' reports.
     pub nodes: &'a NodeTable,
-    /// Whether every member has sent its reports or has timed out. Until then, no wave advances.
+    /// Whether every member has sent its reports or has timed out. Until then, no wave passes or fails.
     pub has_asked_all_members: bool,
     /// Whether all members that serve nodes have responded.
     pub has_heard_all_members: bool,
@@ -56,8 +59,28 @@ impl PlannerInput<'_> {
     }
 
     /// `None` if the subcluster or `global` has no revision.
-    pub(super) fn newest(&self, subcluster: &str) -> Option<ReleaseHeads> {
-        Some(ReleaseHeads { own: *self.heads.get(subcluster)?, global: *self.heads.get(GLOBAL)? })
+    pub(super) fn newest(&self, subcluster: &str) -> Option<Release> {
+        Some(Release { own: *self.heads.get(subcluster)?, global: *self.heads.get(GLOBAL)? })
+    }
+
+    /// How many registered nodes of a subcluster are not held and have no recent report. Unlike reports, keys are
+    /// replicated, so they show how many nodes to expect after a failover or a restart.
+    pub(super) fn unheard(&self, name: &str, state: &RolloutState) -> usize {
+        let Some(keys) = self.keys.get(name) else { return 0 };
+        let heard = self.nodes.of(name).filter(|(_, node)| {
+            node.has_key && !state.is_held(&node.node) && self.now.after(node.seen) <= OFFLINE_AFTER
+        });
+        keys.saturating_sub(heard.count())
+    }
+
+    /// By this time every live node has reported to this leader, so the unheard ones are offline.
+    pub(super) fn unheard_deadline(&self, name: &str) -> Timestamp {
+        self.leading_since.plus(plan::timeout(self.settings, name, UpdateMethod::Timer))
+    }
+
+    /// How many [unheard](Self::unheard) nodes may still report.
+    pub(super) fn expected_nodes(&self, name: &str, state: &RolloutState) -> usize {
+        if self.now > self.unheard_deadline(name) { 0 } else { self.unheard(name, state) }
     }
 }
 
@@ -73,7 +96,7 @@ pub struct PlannerStep {
 /// Something that happened to a subcluster's rollout.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RolloutEvent {
-    /// A wave started.
+    /// A wave started. A direct rollout has no such event.
     Wave {
         /// The candidate.
         release: Release,
@@ -89,19 +112,24 @@ pub enum RolloutEvent {
     Gates(Release, WaveVerdict),
     /// The rollout was paused, because the gates remained inconclusive.
     Paused(Release),
-    /// A release became stable.
-    Stable(Release, RolloutOutcome),
+    /// A rollout made its candidate stable.
+    Stable {
+        /// The candidate.
+        release: Release,
+        /// Whether the rollout was direct.
+        is_direct: bool,
+    },
     /// The rollout stopped. It is reported only for the subcluster that caused the stop.
     Stopped(RolloutStop),
     /// The hold on this node expired.
     HoldExpired(String),
 }
 
-/// The leader's timers. They are not replicated: a new leader starts its deadlines over, so that time without a leader
-/// counts toward none of them.
-#[derive(Debug, Default)]
+/// The leader's timers, by subcluster. They are not replicated: a new leader starts its deadlines over, so that time
+/// without a leader counts toward none of them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Planner {
-    timers: BTreeMap<String, WaveTimers>,
+    pub(super) timers: BTreeMap<String, Timers>,
 }
 
 /// The state as a planning step changes it.
@@ -109,16 +137,21 @@ pub(super) struct Draft<'a> {
     pub(super) input: &'a PlannerInput<'a>,
     pub(super) states: RolloutStates,
     pub(super) events: Vec<(String, RolloutEvent)>,
-    /// The progress of each subcluster's nodes under `input.states`. Determining it takes most of a step's time.
-    pub(super) observed: BTreeMap<String, Vec<NodeProgress<'a>>>,
+}
+
+/// The part of a [`Draft`] that belongs to one subcluster.
+pub(super) struct SubclusterDraft<'a> {
+    pub(super) input: &'a PlannerInput<'a>,
+    pub(super) name: &'a str,
+    pub(super) state: &'a mut RolloutState,
+    events: &'a mut Vec<(String, RolloutEvent)>,
 }
 
 impl Planner {
-    /// Decides what happens next. If the result has changes, another step should follow once they are stored. If they
-    /// cannot be stored, the step is repeated.
+    /// Makes every decision that the input allows. If the changes cannot be stored, the step is repeated.
     pub fn step(&mut self, input: &PlannerInput<'_>) -> PlannerStep {
-        let mut draft = self.catch_up(input);
-        self.advance(&mut draft);
+        let mut draft = Draft::new(input);
+        self.settle(&mut draft);
         draft.finish()
     }
 
@@ -131,11 +164,10 @@ impl Planner {
         input: &PlannerInput<'_>,
         command: &PlannerCommand,
     ) -> Result<PlannerStep, CommandError> {
-        let mut draft = self.catch_up(input);
+        let mut draft = Draft::new(input);
+        self.settle(&mut draft);
         command::execute(&mut draft, command)?;
-        // A retry has only ended the stop, and leaves its release waiting.
-        releases::start_waiting(&mut draft);
-        self.advance(&mut draft);
+        self.settle(&mut draft);
         Ok(draft.finish())
     }
 
@@ -144,83 +176,108 @@ impl Planner {
         status::leader_status(input, &self.timers, subcluster)
     }
 
-    /// Starts a draft of the next state, and applies what has happened since the last step: failures, commits and
-    /// expired holds. Failures come first, so that a commit cannot hide one that has already been reported.
-    fn catch_up<'a>(&mut self, input: &'a PlannerInput<'a>) -> Draft<'a> {
-        let mut draft = Draft {
-            input,
-            states: input.states.clone(),
-            events: Vec::new(),
-            observed: BTreeMap::new(),
-        };
-        self.timers
-            .retain(|name, _| draft.states.get(name).and_then(RolloutState::rollout).is_some());
-        for name in draft.subclusters() {
-            let timers = self.timers.entry(name.clone()).or_default();
-            // A rollout either goes in waves, or goes to all nodes and is decided by their majority.
-            let cause = waves::find_stop_cause(&mut draft, &name, timers)
-                .or_else(|| majority::decide(&mut draft, &name, timers));
-            if let Some(cause) = cause {
-                stops::stop(&mut draft, &name, cause);
+    /// Makes one decision after another, until none is left.
+    fn settle(&mut self, draft: &mut Draft<'_>) {
+        // Failures come first, so that a change that has failed in one subcluster does not advance in another.
+        draft.for_each(|mut subcluster| {
+            let timers = self.timers.entry(subcluster.name.to_owned()).or_default();
+            let tally = Tally::update(subcluster.input, subcluster.name, subcluster.state, timers);
+            if let Some(cause) = tally.and_then(|tally| waves::stop_cause(&tally)) {
+                stops::stop_rollout(&mut subcluster, cause);
             }
-        }
-        releases::follow_commits(&mut draft);
-        if input.is_clock_confirmed {
-            command::end_expired_holds(&mut draft);
-        }
-        draft
-    }
+        });
+        draft.follow_commits();
 
-    /// Moves each rollout forward as far as the reports allow, stops those that fail, and completes the finished ones.
-    fn advance(&mut self, draft: &mut Draft<'_>) {
-        // With only some of the reports, a wave could pass without the nodes that have failed.
-        if draft.input.has_asked_all_members {
-            for name in draft.subclusters() {
-                let timers = self.timers.entry(name.clone()).or_default();
-                let cause = waves::advance(draft, &name, timers)
-                    .or_else(|| majority::decide(draft, &name, timers));
-                if let Some(cause) = cause {
-                    stops::stop(draft, &name, cause);
-                }
-            }
+        let mut has_decided = true;
+        while has_decided {
+            has_decided = false;
+            stops::update(draft);
+            draft.for_each(|mut subcluster| {
+                let timers = self.timers.entry(subcluster.name.to_owned()).or_default();
+                has_decided |= queue::step(&mut subcluster, timers);
+            });
         }
-        releases::complete(draft);
+        self.timers
+            .retain(|name, _| draft.states.get(name).and_then(RolloutState::candidate).is_some());
     }
 }
 
-impl Draft<'_> {
-    /// The subclusters that have a release.
-    pub(super) fn subclusters(&self) -> Vec<String> {
-        if !self.input.heads.contains_key(GLOBAL) {
-            return Vec::new();
+impl<'a> Draft<'a> {
+    /// Gives a state to each subcluster that has none, and applies a restore and the holds that have expired.
+    fn new(input: &'a PlannerInput<'a>) -> Self {
+        let mut draft = Self { input, states: input.states.clone(), events: Vec::new() };
+        let global = stable_global(input.states.values());
+        for name in input.heads.keys().filter(|name| *name != GLOBAL) {
+            let Some(newest) = input.newest(name) else { continue };
+            // The first revision is stable at once, because there is nothing to return to.
+            let first = Release { global: global.unwrap_or(newest.global), ..newest };
+            let new = || RolloutState { epoch: input.epoch, ..RolloutState::new(first) };
+            draft.states.entry(name.clone()).or_insert_with(new);
         }
-        self.input.heads.keys().cloned().collect()
+        draft.for_each(|mut subcluster| {
+            if std::mem::replace(&mut subcluster.state.epoch, input.epoch) != input.epoch {
+                stops::stop_after_restore(&mut subcluster);
+            }
+            if input.is_clock_confirmed {
+                command::end_expired_holds(&mut subcluster);
+            }
+        });
+        draft
     }
 
-    /// The state of a subcluster. Inserts an empty one if it has none.
-    pub(super) fn state(&mut self, subcluster: &str) -> &mut RolloutState {
-        self.states.entry(subcluster.to_owned()).or_default()
+    /// Moves each subcluster to its newest release, and applies the retries and undos among the new changes.
+    fn follow_commits(&mut self) {
+        let mut retried = Vec::new();
+        self.for_each(|mut subcluster| {
+            if queue::follow_commits(&mut subcluster) {
+                retried.push(subcluster.name.to_owned());
+            }
+        });
+        for name in retried {
+            stops::retry(self, &name);
+        }
     }
 
-    pub(super) fn track(&self, subcluster: &str) -> Option<&Track> {
-        self.states.get(subcluster)?.track.as_ref()
+    pub(super) fn for_each(&mut self, mut action: impl FnMut(SubclusterDraft<'_>)) {
+        for (name, state) in &mut self.states {
+            action(SubclusterDraft { input: self.input, name, state, events: &mut self.events });
+        }
     }
 
-    pub(super) fn track_mut(&mut self, subcluster: &str) -> Option<&mut Track> {
-        self.states.get_mut(subcluster)?.track.as_mut()
+    pub(super) fn subcluster<'b>(&'b mut self, name: &'b str) -> Option<SubclusterDraft<'b>> {
+        let state = self.states.get_mut(name)?;
+        Some(SubclusterDraft { input: self.input, name, state, events: &mut self.events })
     }
 
-    /// Keeps only the states that have changed, so that an idle step writes nothing to the log. Gives each of them its
-    /// next serial number and the current epoch.
+    /// Keeps only the states that have changed, so that an idle step writes nothing to the log, and numbers them.
     fn finish(mut self) -> PlannerStep {
-        let empty = RolloutState::default();
-        self.states.retain(|name, state| state != self.input.states.get(name).unwrap_or(&empty));
-        for state in self.states.values_mut() {
+        let stored = self.input.states;
+        self.states.retain(|name, state| stored.get(name) != Some(state));
+        for (name, state) in &mut self.states {
             state.serial += 1;
-            if let Some(track) = &mut state.track {
-                track.epoch = self.input.epoch;
+            if stored.get(name).is_none_or(|before| changes_assignments(before, state)) {
+                state.generation += 1;
             }
         }
         PlannerStep { changes: self.states, events: self.events }
+    }
+}
+
+/// Whether any node's assignment differs, other than because the same rollout has reached it.
+fn changes_assignments(before: &RolloutState, after: &RolloutState) -> bool {
+    before.stable_assignment() != after.stable_assignment()
+        || before.candidate() != after.candidate()
+        || before.released() != after.released()
+        || !before.held.keys().eq(after.held.keys())
+}
+
+impl SubclusterDraft<'_> {
+    pub(super) fn emit(&mut self, event: RolloutEvent) {
+        self.events.push((self.name.to_owned(), event));
+    }
+
+    /// The changes that are pending in a release of this subcluster.
+    pub(super) fn pending(&self, release: Release) -> Arc<[PendingChange]> {
+        self.input.log.pending(self.name, self.state.stable.id(), release.id())
     }
 }

@@ -1,244 +1,332 @@
 //! Whether a node counts in a rollout, and whether it has confirmed or failed.
-//!
-//! The *candidate* is the release that is being rolled out, and a wave has *reached* the nodes that are assigned it. A
-//! report names the last assignment that the node has *handled*. Assignments are numbered by their *generation*,
-//! retries by their *attempt*, and restores from a backup by their *epoch*.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use ecconfigd_api::{
-    FailedNode, HandledAssignment, NodeHealth, Obstacle, ReleaseId, Timestamp, UpdateMethod,
+    FailedNode, NodeHealth, NodeSample, Obstacle, Release, Timestamp, UpdateMethod,
 };
 use ecconfigd_base::message::shorten;
 
+use super::gates::GateAnalysis;
 use super::nodes::NodeObservation;
+use super::plan::{self, bucket_of};
 use super::planner::PlannerInput;
-use super::state::{Rollout, RolloutState, Stage};
+use super::state::{Rollout, RolloutState, StartedWave};
 use crate::OFFLINE_AFTER;
 
 /// Maximum length of a failure reason, in characters. It is limited because it is stored in the replicated state.
 const MAX_REASON: usize = 300;
 
-/// One node in a rollout.
-pub(super) struct NodeProgress<'a> {
-    pub(super) bucket: u64,
-    pub(super) node: &'a NodeObservation,
-    /// The index of the wave that has reached the node.
-    pub(super) wave: Option<usize>,
-    pub(super) progress: Progress,
-    /// Copied from `node`, so that checking the deadlines of a large fleet does not read every report again.
-    pub(super) seen: Timestamp,
-    /// When the leader began to wait for the node's response. The timers fill it in.
-    pub(super) awaited_since: Option<Timestamp>,
-    /// Copied like `seen`.
-    updates: UpdateMethod,
+/// What the leader remembers about the rollout of one subcluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Timers {
+    /// The candidate, whether its rollout is direct, and the number of retries. If they change, nodes start over.
+    pub(super) attempt: Option<(Release, bool, u32)>,
+    /// When this leader began to watch that attempt.
+    pub(super) since: Timestamp,
+    /// Since when each node that is updating has been, by bucket.
+    pub(super) updating: BTreeMap<u64, Timestamp>,
+    /// Whether the last step found the rollout blocked, so that this is logged only once.
+    pub(super) is_blocked: bool,
+    pub(super) gates: GateAnalysis,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Progress {
     /// The node does not count. It still gets the candidate with its wave.
     Skipped,
+    /// The node was unhealthy without the candidate. It counts once it runs that, but cannot fail.
+    Unhealthy,
     /// No wave has reached the node.
     Pending,
-    /// The node is assigned the candidate and has not confirmed it.
+    /// The node is assigned the candidate, and has not loaded it.
     Updating,
-    /// The node has confirmed the candidate, but not since the bake time ended.
-    Unverified,
-    /// The node runs the candidate and is healthy.
-    Healthy,
+    /// The node has loaded the candidate, and has not been healthy for the bake time.
+    Baking,
+    Confirmed,
     /// The node has reported a failure.
     Failed,
     /// The node has missed its deadline.
     TimedOut,
 }
 
-/// The progress of all nodes of a subcluster, in the order in which they update. It does not consider deadlines.
-///
-/// `earlier` only saves work. It is empty, or the previous result within this planning step. Its entries for nodes that
-/// are still not reached are reused, because nothing has changed for them.
-pub(super) fn of_nodes<'a>(
-    input: &PlannerInput<'a>,
-    subcluster: &str,
-    state: &RolloutState,
-    rollout: &Rollout,
-    mut earlier: Vec<NodeProgress<'a>>,
-) -> Vec<NodeProgress<'a>> {
-    // A node that commits a change to the settings is ahead of the candidate, but has the same files.
-    let newest = state.track.as_ref().map(|track| track.newest);
-    let equivalent = newest.filter(|newest| newest.has_same_files(&rollout.candidate));
-    let candidate_ids = [rollout.candidate.id(), equivalent.unwrap_or(rollout.candidate).id()];
-    let observe = |bucket: u64, node: &'a NodeObservation, wave: Option<usize>| {
-        // An earlier leader's clock may have been ahead, which must not make the nodes look offline.
-        let started = wave.map(|wave| rollout.waves[wave].started.min(input.now));
-        NodeProgress {
-            bucket,
-            node,
-            wave,
-            progress: progress(input, state, rollout, &candidate_ids, node, started),
-            seen: node.seen,
-            awaited_since: None,
-            updates: node.agent.updates,
-        }
-    };
-
-    if earlier.is_empty() || rollout.waves.is_empty() {
-        let nodes = input.nodes.of(subcluster);
-        return nodes
-            .map(|(bucket, node)| observe(bucket, node, rollout.wave_of(&node.node, bucket)))
-            .collect();
-    }
-    let current = rollout.waves.len() - 1;
-    for entry in &mut earlier {
-        let NodeProgress { bucket, node, wave, .. } = *entry;
-        if wave.is_some() || rollout.has_reached(current, &node.node, bucket) {
-            *entry = observe(bucket, node, wave.or(Some(current)));
-        }
-    }
-    earlier
+/// One node in a rollout.
+pub(super) struct NodeProgress<'a> {
+    pub(super) name: &'a str,
+    pub(super) bucket: u64,
+    /// `None` for a node that an earlier leader has counted, and that has not reported to this one.
+    pub(super) report: Option<&'a NodeObservation>,
+    /// The index of the wave that has reached the node.
+    pub(super) wave: Option<usize>,
+    pub(super) progress: Progress,
+    /// When the node times out, if the rollout expects something from it.
+    pub(super) deadline: Option<Timestamp>,
+    /// Whether it may be a mail server that updates automatically, even if it does not count right now.
+    pub(super) is_mail_server: bool,
 }
 
-/// What one node's latest report means for the rollout. `candidate_ids` are the releases that count as the candidate.
-/// `wave_started` is `None` if no wave has reached the node.
-fn progress(
+/// The progress of all nodes in the rollout of the subcluster `name`.
+pub(super) struct Tally<'a> {
+    pub(super) input: &'a PlannerInput<'a>,
+    pub(super) name: &'a str,
+    pub(super) state: &'a RolloutState,
+    pub(super) rollout: &'a Rollout,
+    pub(super) timers: &'a Timers,
+    /// In the order in which they update, followed by the missing ones.
+    pub(super) nodes: Vec<NodeProgress<'a>>,
+}
+
+impl<'a> Tally<'a> {
+    /// Like [`Self::new`], after bringing the timers and the gates' analysis up to date.
+    pub(super) fn update(
+        input: &'a PlannerInput<'a>,
+        name: &'a str,
+        state: &'a RolloutState,
+        timers: &'a mut Timers,
+    ) -> Option<Self> {
+        let rollout = state.rollout.as_ref()?;
+        let attempt = Some((rollout.candidate, rollout.is_direct, state.retries));
+        if timers.attempt != attempt {
+            *timers = Timers { attempt, since: input.now, ..Timers::default() };
+        }
+        let mut nodes = observe(input, name, state, rollout);
+        // A node keeps its time for as long as it is updating, or it would never reach its deadline.
+        let updating = nodes.iter().filter(|node| node.progress == Progress::Updating);
+        let since = |bucket| timers.updating.get(&bucket).copied().unwrap_or(input.now);
+        timers.updating = updating.map(|node| (node.bucket, since(node.bucket))).collect();
+        apply_deadlines(&mut nodes, input, name, state, timers);
+        timers.gates.update(input, name, state, &nodes);
+        Some(Self { input, name, state, rollout, timers, nodes })
+    }
+
+    /// Returns `None` if no rollout is in progress.
+    pub(super) fn new(
+        input: &'a PlannerInput<'a>,
+        name: &'a str,
+        state: &'a RolloutState,
+        timers: &'a Timers,
+    ) -> Option<Self> {
+        let rollout = state.rollout.as_ref()?;
+        let mut nodes = observe(input, name, state, rollout);
+        apply_deadlines(&mut nodes, input, name, state, timers);
+        Some(Self { input, name, state, rollout, timers, nodes })
+    }
+
+    /// The nodes whose results decide. In a direct rollout these are the mail servers, which other nodes must not
+    /// outvote.
+    pub(super) fn voters(&self) -> impl Iterator<Item = &NodeProgress<'a>> + Clone {
+        self.nodes.iter().filter(|node| node.is_mail_server || !self.rollout.is_direct)
+    }
+
+    /// The new value of each started wave's `nodes`. Names stay, so that a missing node remains known. New ones are
+    /// taken in the order of their buckets, which spreads a sample over all sites.
+    pub(super) fn counted_by_wave(&self) -> Vec<NodeSample> {
+        let update = |(index, wave): (usize, &StartedWave)| {
+            let counted =
+                self.nodes.iter().filter(|node| node.wave == Some(index) && node.is_counted());
+            let mut names = BTreeSet::from_iter(wave.nodes.names.iter().map(String::as_str));
+            names.retain(|name| !self.input.nodes.was_removed(name));
+            for node in counted.clone() {
+                if names.len() < NodeSample::MAX_NAMES {
+                    names.insert(node.name);
+                }
+            }
+            let count = wave.nodes.count.max(counted.count()).max(names.len());
+            NodeSample { count, names: names.into_iter().map(str::to_owned).collect() }
+        };
+        self.rollout.waves.iter().enumerate().map(update).collect()
+    }
+
+    /// Describes a node that has reported a failure, or has missed its deadline.
+    pub(super) fn failure(&self, node: &NodeProgress<'_>) -> FailedNode {
+        let report = node.report.filter(|_| node.progress == Progress::Failed);
+        let failure = report.and_then(|report| report.failure.clone());
+        let reason = match (&failure, report) {
+            (Some(failure), _) => failure.reason(),
+            (None, Some(report)) => report.error.as_deref().unwrap_or("update failed").to_owned(),
+            (None, None) => {
+                let timeout = node.timeout(self.input, self.name);
+                format!("no healthy report within {} s", timeout.as_secs())
+            }
+        };
+        FailedNode { node: node.name.to_owned(), reason: shorten(&reason, MAX_REASON), failure }
+    }
+}
+
+/// The progress of each node, without regard to deadlines.
+fn observe<'a>(
+    input: &PlannerInput<'a>,
+    name: &str,
+    state: &RolloutState,
+    rollout: &'a Rollout,
+) -> Vec<NodeProgress<'a>> {
+    let reported = input.nodes.of(name).map(|(bucket, report)| {
+        let wave = rollout.wave_of(&report.node, bucket);
+        let progress = match wave {
+            Some(wave) => progress_in_wave(input, state, rollout, wave, bucket, report),
+            None => progress_before_wave(input, state, report),
+        };
+        NodeProgress {
+            name: &report.node,
+            bucket,
+            report: Some(report),
+            wave,
+            progress,
+            deadline: None,
+            is_mail_server: report.agent.has_mail_server && can_count(input, report),
+        }
+    });
+
+    // These must fail too, or a release that takes down a whole site together with the leader would pass.
+    let counted =
+        rollout.waves.iter().enumerate().flat_map(|(index, wave)| {
+            wave.nodes.names.iter().map(move |node| (index, node.as_str()))
+        });
+    let missing = counted
+        .filter(|(_, node)| input.nodes.get(node).is_none() && !input.nodes.was_removed(node))
+        .map(|(index, node)| NodeProgress {
+            name: node,
+            bucket: bucket_of(node),
+            report: None,
+            wave: Some(index),
+            progress: if state.is_held(node) { Progress::Skipped } else { Progress::Updating },
+            deadline: None,
+            is_mail_server: true,
+        });
+    reported.chain(missing).collect()
+}
+
+fn can_count(input: &PlannerInput<'_>, report: &NodeObservation) -> bool {
+    input.trusts(report) && report.agent.updates != UpdateMethod::Manual
+}
+
+/// The progress of a node that no wave has reached.
+pub(super) fn progress_before_wave(
+    input: &PlannerInput<'_>,
+    state: &RolloutState,
+    report: &NodeObservation,
+) -> Progress {
+    let is_offline = input.now.after(report.seen) > OFFLINE_AFTER;
+    if !can_count(input, report) || state.is_held(&report.node) || is_offline {
+        Progress::Skipped
+    } else if report.agent.health == NodeHealth::Unhealthy {
+        Progress::Unhealthy
+    } else {
+        Progress::Pending
+    }
+}
+
+/// The progress of a node that the wave with this index has reached.
+fn progress_in_wave(
     input: &PlannerInput<'_>,
     state: &RolloutState,
     rollout: &Rollout,
-    candidate_ids: &[ReleaseId],
-    node: &NodeObservation,
-    wave_started: Option<Timestamp>,
+    wave: usize,
+    bucket: u64,
+    report: &NodeObservation,
 ) -> Progress {
-    let agent = &node.agent;
-    if state.is_held(&node.node) || !input.trusts(node) || agent.updates == UpdateMethod::Manual {
+    // Measured at the start of the wave, so that a node that the candidate kills times out instead of dropping out. An
+    // earlier leader's clock may have been ahead.
+    let started = rollout.waves[wave].started.min(input.now);
+    if !can_count(input, report) || started.after(report.seen) > OFFLINE_AFTER {
         return Progress::Skipped;
     }
 
-    // Generations and attempts from before a restore cannot be compared with the current ones.
-    let handled = agent.handled.filter(|handled| handled.epoch == input.epoch);
-    // A failure counts before the node's wave too, and on an earlier candidate, whose change this one contains.
-    let has_failed = agent.failed.is_some_and(|failed| {
-        let is_unretried = failed.attempt >= state.attempt;
-        // A trial that began before this rollout may have left the node unable to try the candidate.
-        let is_still_harmed = agent.health == NodeHealth::Unhealthy
-            && state.replaced_candidates().any(|release| release == failed.release);
-        is_unretried && (candidate_ids.contains(&failed.release) || is_still_harmed)
-            || failed.generation >= rollout.generation && rollout.has_superseded(failed.release)
+    let agent = &report.agent;
+    let candidate = rollout.candidate.id();
+    // A response to another candidate, or from before a retry or a restore, says nothing about this rollout.
+    let response = agent.handled.filter(|handled| {
+        (handled.epoch, handled.retries, handled.release) == (input.epoch, state.retries, candidate)
     });
-    // The failure's numbers are valid only if the node has handled an assignment of this epoch.
-    if has_failed && handled.is_some() {
-        return Progress::Failed;
+    let is_held = state.is_held(&report.node);
+    let was_unhealthy = rollout.unhealthy.contains(&bucket);
+    match response.and_then(|handled| handled.obstacle) {
+        // A hold does not cancel a rejection, because the node has tried the candidate before it.
+        Some(Obstacle::Rejected) if agent.stable_works && !was_unhealthy => {
+            return Progress::Failed;
+        }
+        Some(Obstacle::Blocked) if can_time_out(state, rollout, &report.node, bucket) => {
+            return Progress::Failed;
+        }
+        Some(_) => return Progress::Skipped,
+        None => {}
     }
 
-    // Measured at the start of the wave, so that a node that the candidate kills times out instead of dropping out.
-    if wave_started.unwrap_or(input.now).after(node.seen) > OFFLINE_AFTER {
-        return Progress::Skipped;
+    let is_loaded = response.is_some()
+        && agent.loaded == Some(candidate)
+        && agent.health != NodeHealth::Unhealthy;
+    if is_loaded && agent.health == NodeHealth::Healthy && agent.healthy_for >= state.bake {
+        Progress::Confirmed
+    } else if is_held {
+        Progress::Skipped
+    } else if is_loaded {
+        Progress::Baking
+    } else if was_unhealthy {
+        Progress::Unhealthy
+    } else {
+        Progress::Updating
     }
-
-    // A response to an earlier assignment proves nothing about this rollout. The comparison is strict because a wave
-    // adds one to the generation of the nodes that it reaches.
-    let response = handled.filter(|handled| {
-        handled.generation > rollout.generation && handled.release == rollout.candidate.id()
-    });
-    let Some(response) = response.filter(|_| wave_started.is_some()) else {
-        // A node that was already unhealthy would have installed that candidate without a trial.
-        let has_left_a_trial = || {
-            handled.is_some_and(|handled| {
-                handled.obstacle.is_none()
-                    && agent.current != handled.release
-                    && state.replaced_candidates().any(|release| release == handled.release)
-            })
-        };
-        return match (agent.health, wave_started) {
-            // The rollout has not changed this node yet, so it is not to blame.
-            (NodeHealth::Unhealthy, _) if !has_left_a_trial() => Progress::Skipped,
-            (_, Some(_)) => Progress::Updating,
-            (_, None) => Progress::Pending,
-        };
-    };
-    let has_candidate = candidate_ids.contains(&agent.current);
-    progress_after_response(node, response, has_candidate, &rollout.stage)
 }
 
-/// The progress of a node that has `handled` the assignment of the candidate. `has_candidate` is whether it has
-/// checked out those files.
-fn progress_after_response(
-    node: &NodeObservation,
-    handled: HandledAssignment,
-    has_candidate: bool,
-    stage: &Stage,
-) -> Progress {
-    match handled.obstacle {
-        // The node cannot apply the release, for example because of a local conflict.
-        Some(Obstacle::Blocked) => return Progress::Failed,
-        // The node keeps a newer release, so it will never confirm this one.
-        Some(Obstacle::Ahead) if !has_candidate => return Progress::Skipped,
-        Some(Obstacle::Ahead) | None => {}
-    }
-    if !has_candidate {
-        return Progress::Updating;
-    }
-    // The candidate is not to blame for a mail server that was unhealthy before it.
-    if node.agent.was_unhealthy {
-        return Progress::Skipped;
-    }
-    if node.has_error() {
-        return Progress::Failed;
-    }
-    // The node will yet become healthy, report a failure or miss its deadline.
-    if !node.is_healthy() {
-        return Progress::Updating;
-    }
-    match stage {
-        // The report is from before the end of the bake time.
-        Stage::Verifying { generation } if handled.generation < *generation => Progress::Unverified,
-        _ => Progress::Healthy,
+/// Whether a missed deadline, a conflict or a full disk is a failure of this node. Otherwise the node stops counting, so
+/// that one broken host never holds up a site that has not asked for waves.
+fn can_time_out(state: &RolloutState, rollout: &Rollout, node: &str, bucket: u64) -> bool {
+    !rollout.is_direct && !state.is_held(node) && !rollout.unhealthy.contains(&bucket)
+}
+
+/// Fills in the deadlines, and changes the progress of the nodes that have missed theirs.
+fn apply_deadlines(
+    nodes: &mut [NodeProgress<'_>],
+    input: &PlannerInput<'_>,
+    name: &str,
+    state: &RolloutState,
+    timers: &Timers,
+) {
+    let Some(rollout) = &state.rollout else { return };
+    for node in nodes {
+        let since = match (node.progress, node.report) {
+            (Progress::Updating, _) => timers.updating.get(&node.bucket).copied(),
+            // A node that dies with the candidate must still fail. Silence before this leader's time does not count,
+            // because the node may have had nobody to report to.
+            (Progress::Baking | Progress::Confirmed, Some(report)) => {
+                Some(report.seen.max(timers.since))
+            }
+            _ => None,
+        };
+        node.deadline = since.map(|since| since.plus(node.timeout(input, name)));
+        if node.deadline.is_some_and(|deadline| input.now > deadline) {
+            let is_failure = can_time_out(state, rollout, node.name, node.bucket);
+            node.progress = if is_failure { Progress::TimedOut } else { Progress::Skipped };
+        }
     }
 }
 
 impl NodeProgress<'_> {
     pub(super) fn is_counted(&self) -> bool {
-        self.progress != Progress::Skipped
-    }
-
-    /// Whether a wave has reached the node.
-    pub(super) fn is_reached(&self) -> bool {
-        self.wave.is_some()
+        !matches!(self.progress, Progress::Skipped | Progress::Unhealthy)
     }
 
     pub(super) fn has_failed(&self) -> bool {
         matches!(self.progress, Progress::Failed | Progress::TimedOut)
     }
 
-    /// Whether the node runs the candidate, and was healthy when it last checked.
     pub(super) fn has_confirmed(&self) -> bool {
-        matches!(self.progress, Progress::Healthy | Progress::Unverified)
+        self.progress == Progress::Confirmed
     }
 
-    /// Whether the node has confirmed the candidate, or is in the process of doing so.
-    pub(super) fn is_testing(&self) -> bool {
-        self.progress == Progress::Healthy || self.is_awaited()
+    /// Whether the node has loaded the candidate, and has not failed.
+    pub(super) fn runs_candidate(&self) -> bool {
+        matches!(self.progress, Progress::Baking | Progress::Confirmed)
     }
 
+    /// Whether the node has yet to confirm or fail.
     pub(super) fn is_awaited(&self) -> bool {
-        matches!(self.progress, Progress::Updating | Progress::Unverified)
+        matches!(self.progress, Progress::Updating | Progress::Baking)
     }
 
-    pub(super) fn timeout(&self, rollout: &Rollout) -> Duration {
-        rollout.plan.timeout(self.updates)
+    fn timeout(&self, input: &PlannerInput<'_>, subcluster: &str) -> Duration {
+        let updates = self.report.map_or(UpdateMethod::Timer, |report| report.agent.updates);
+        plan::timeout(input.settings, subcluster, updates)
     }
-
-    pub(super) fn failure(&self, rollout: &Rollout) -> FailedNode {
-        failure_of(self.node, rollout, self.progress == Progress::TimedOut)
-    }
-}
-
-/// Describes a node that has reported a failure, or has missed its deadline.
-pub(super) fn failure_of(node: &NodeObservation, rollout: &Rollout, is_silent: bool) -> FailedNode {
-    let failure = node.failure.clone().filter(|_| !is_silent);
-    let reason = if is_silent {
-        format!("no healthy report within {} s", rollout.plan.timeout(node.agent.updates).as_secs())
-    } else {
-        let reported = failure.as_ref().map(|failure| failure.reason()).or(node.error.clone());
-        reported.unwrap_or_else(|| "update failed".to_owned())
-    };
-    FailedNode { node: node.node.clone(), reason: shorten(&reason, MAX_REASON), failure }
 }

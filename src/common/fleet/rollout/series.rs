@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::nodes::NodeObservation;
 use super::planner::PlannerInput;
-use super::state::{Rollout, RolloutState, RolloutStates};
+use super::state::{Rollout, RolloutStates};
 
 /// Maximum length of [`TrafficSeries::points`].
 const MAX_POINTS: u64 = 120;
@@ -76,8 +76,8 @@ impl TrafficRecorder {
         let now = input.now.seconds();
         let rollout_and_wave = |rollout: &Rollout| (rollout.started, rollout.waves.len());
         for (name, state) in input.states {
-            let has_gates = state.traffic_interval().is_some();
-            let Some(rollout) = state.rollout().filter(|_| has_gates) else {
+            let has_gates = state.traffic_interval.is_some();
+            let Some(rollout) = state.rollout.as_ref().filter(|_| has_gates) else {
                 continue;
             };
             let started = rollout.started;
@@ -85,7 +85,7 @@ impl TrafficRecorder {
             let mut recording =
                 recording.unwrap_or_else(|| Recording::new(started, stored(name, started)));
             let has_wave_ended = changes.get(name).is_some_and(|next| {
-                next.rollout().map(rollout_and_wave) != Some(rollout_and_wave(rollout))
+                next.rollout.as_ref().map(rollout_and_wave) != Some(rollout_and_wave(rollout))
             });
             let is_due = has_wave_ended || now >= recording.due;
 
@@ -93,14 +93,12 @@ impl TrafficRecorder {
             // Steps can follow each other much faster than once a second, and this reads every node.
             if is_due || now > recording.exposures_updated {
                 recording.exposures_updated = now;
-                nodes().for_each(|(bucket, node)| {
-                    recording.update_exposure(state, rollout, bucket, node)
-                });
+                nodes().for_each(|(bucket, node)| recording.update_exposure(rollout, bucket, node));
             }
             if is_due {
                 let points = recording.next_version(now, &Vec::from_iter(nodes()));
                 if !points.is_empty() {
-                    let release = rollout.candidate.release();
+                    let release = rollout.candidate;
                     to_store.push(TrafficSeries {
                         subcluster: name.clone(),
                         release,
@@ -169,21 +167,9 @@ impl Recording {
     }
 
     /// Starts, extends or ends a node's [`Exposure`], according to its latest report.
-    fn update_exposure(
-        &mut self,
-        state: &RolloutState,
-        rollout: &Rollout,
-        bucket: u64,
-        node: &NodeObservation,
-    ) {
+    fn update_exposure(&mut self, rollout: &Rollout, bucket: u64, node: &NodeObservation) {
         let Some(traffic) = &node.traffic else { return };
-        let agent = &node.agent;
-        // A node that commits a change to the settings is ahead of the candidate, but has the same files.
-        let newest = state.track.as_ref().map(|track| &track.newest);
-        let has_candidate = agent.current == rollout.candidate.id()
-            || newest.is_some_and(|newest| {
-                agent.current == newest.id() && newest.has_same_files(&rollout.candidate)
-            });
+        let has_candidate = node.agent.loaded == Some(rollout.candidate.id());
         let seen = node.seen.seconds();
         let loaded = traffic.loaded.map(|age| seen.saturating_sub(age.into()));
         let ongoing =
@@ -372,110 +358,64 @@ fn add_counts(sum: &mut TrafficCounts, counts: &TrafficCounts, part: impl Fn(u64
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use ecconfigd_api::{TrafficInterval, TrafficReport};
-    use ecconfigd_git::protocol::Id;
-    use ecconfigd_settings::Settings;
-    use serde_json::json;
 
     use super::*;
-    use crate::rollout::{NodeTable, Planner, RepositoryHead};
-
-    const START: u64 = 1_800_000_000;
+    use crate::rollout::Planner;
+    use crate::rollout::tests::{START, Site};
 
     /// A leader whose rollout of revision 2 starts at [`START`], and stays in its first wave.
     struct Leader {
-        settings: Settings,
-        states: RolloutStates,
-        heads: BTreeMap<String, RepositoryHead>,
-        nodes: NodeTable,
+        site: Site,
         recorder: TrafficRecorder,
         stored: Option<Arc<TrafficSeries>>,
         writes: usize,
     }
 
-    fn time(seconds: u64) -> Timestamp {
-        Timestamp::default().plus(Duration::from_secs(seconds))
-    }
-
-    fn head(revision: u8) -> RepositoryHead {
-        let id = Id::from_bytes([revision; 20]);
-        RepositoryHead { commit: id, revision: revision.into(), content: id }
-    }
-
     impl Leader {
         fn new(gates: &str) -> Self {
-            let settings = format!("rollout {{ waves = ( \"50%\" \"100%\" ) gates = {gates} }}");
-            let mut leader = Self {
-                settings: Settings::parse(settings.as_bytes()).unwrap(),
-                states: RolloutStates::new(),
-                heads: ["global", "west"].map(|name| (name.to_owned(), head(1))).into(),
-                nodes: NodeTable::default(),
-                recorder: TrafficRecorder::default(),
-                stored: None,
-                writes: 0,
-            };
-            ["mta1", "mta2"].into_iter().for_each(|node| leader.report(node, START, 1, None));
-            leader.step(START, true);
-            leader.heads.insert("west".into(), head(2));
-            leader.step(START, true);
-            leader
+            let mut site = Site::new(&format!("waves = ( \"w0\" ) gates = {gates}"), 2);
+            site.commit("west", "a", "");
+            Self { site, recorder: TrafficRecorder::default(), stored: None, writes: 0 }
         }
 
         /// Reports the last 240 s of a node that receives two messages per second.
-        fn report(&mut self, node: &str, now: u64, revision: u8, loaded: Option<u64>) {
+        fn report(&mut self, node: &str, words: &str, loaded: Option<u64>) {
             let counts = TrafficCounts { received: Some(10), ..TrafficCounts::default() };
             let interval =
                 |n: u32| TrafficInterval { from: 5 * n, to: 5 * n - 5, counts, queue: None };
             let traffic = TrafficReport {
                 intervals: (1..=48).rev().map(interval).collect(),
-                loaded: loaded.map(|loaded| (now - loaded) as u32),
+                loaded: loaded.map(|loaded| (self.site.now - loaded) as u32),
                 ..TrafficReport::default()
             };
-            let current = json!({ "own": head(revision).commit, "global": head(1).commit });
-            let observation = json!({
-                "node": node, "subcluster": "west", "seen": time(now), "has_key": false,
-                "needs_restart": false, "traffic": traffic,
-                "agent": { "current": current, "health": "healthy", "has_mail_server": true, "updates": "watch" },
-            });
-            self.nodes.record(serde_json::from_value(observation).unwrap());
+            let observation = self.site.observation(node, words);
+            self.site
+                .nodes
+                .record(NodeObservation { traffic: Some(traffic.into()), ..observation });
         }
 
-        fn step(&mut self, now: u64, plans: bool) {
-            let input = PlannerInput {
-                zones: &Default::default(),
-                now: time(now),
-                epoch: 1,
-                states: &self.states,
-                heads: &self.heads,
-                settings: &self.settings,
-                nodes: &self.nodes,
-                is_clock_confirmed: true,
-                leading_since: Default::default(),
-                has_asked_all_members: true,
-                has_heard_all_members: true,
-                keys: &BTreeMap::new(),
-                requires_keys: false,
-                log: &crate::rollout::change::Unrecorded,
-            };
-            let changes =
-                if plans { Planner::default().step(&input).changes } else { RolloutStates::new() };
+        /// With `plans`, the recorder sees the changes of a planning step. They are not stored.
+        fn step(&mut self, plans: bool) {
             let stored =
                 |_: &str, started| self.stored.clone().filter(|series| series.started == started);
-            for series in self.recorder.observe(&input, &changes, &stored) {
+            let versions = self.site.with_input(|input| {
+                let changes = plans.then(|| Planner::default().step(input).changes);
+                self.recorder.observe(input, &changes.unwrap_or_default(), &stored)
+            });
+            for series in versions {
                 self.stored = Some(series.into());
                 self.writes += 1;
             }
-            self.states.extend(changes);
         }
 
-        /// mta1 has run the candidate since the start.
+        /// w0 has run the candidate since the start.
         fn run(&mut self, seconds: Range<u64>) {
             for now in seconds.step_by(5).map(|seconds| START + seconds) {
-                self.report("mta1", now, 2, Some(START));
-                self.report("mta2", now, 1, None);
-                self.step(now, false);
+                self.site.now = now;
+                self.report("w0", "baking", Some(START));
+                self.report("w1", "confirmed", None);
+                self.step(false);
             }
         }
 
@@ -518,19 +458,20 @@ mod tests {
     fn series_keeps_the_traffic_of_a_reverted_node_and_is_stored_when_the_rollout_ends() {
         let mut leader = Leader::new("enforce");
         leader.run(0..21);
-        leader.report("mta1", START + 25, 1, Some(START + 20));
-        let mut reverted = leader.nodes.get("mta1").unwrap().clone();
+        leader.site.now = START + 25;
+        leader.report("w0", "rejected", Some(START + 20));
+        let mut reverted = leader.site.nodes.get("w0").unwrap().clone();
         reverted
             .traffic
             .as_mut()
             .unwrap()
             .intervals
             .retain(|interval| !(5..25).contains(&interval.to));
-        leader.nodes.record(reverted);
-        leader.heads.insert("west".into(), head(3));
-        leader.step(START + 25, true);
+        leader.site.nodes.record(reverted);
+        leader.step(true);
         assert_eq!(leader.totals(), (2 * 20, 2 * (60 + 5 + 60 + 20)));
-        leader.step(START + 25, false);
+        leader.site.commit("west", "b", "retry");
+        leader.step(false);
         assert_eq!(leader.stored.unwrap().release.own.revision, 3);
     }
 

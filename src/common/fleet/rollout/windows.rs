@@ -6,13 +6,11 @@
 use std::collections::BTreeMap;
 
 use ecconfigd_api::{Timestamp, WindowStatus};
-use ecconfigd_momentum::GLOBAL;
 use ecconfigd_settings::{MaintenanceWindow, RolloutSettings, Settings};
 use jiff::SignedDuration;
 use jiff::tz::TimeZone;
 
 use super::planner::PlannerInput;
-use super::state::{RolloutStates, Track};
 
 /// How far ahead a change is searched. Daylight saving can skip a weekly window once.
 const HORIZON: SignedDuration = SignedDuration::from_hours(15 * 24);
@@ -20,50 +18,24 @@ const HORIZON: SignedDuration = SignedDuration::from_hours(15 * 24);
 /// The zones of the settings that can be read, by name. The windows of any other zone stay closed.
 pub type TimeZones = BTreeMap<String, TimeZone>;
 
-/// The `rollout` stanza whose windows apply to a release, or `None` if no windows do. That is the subcluster's own. If
-/// that has no windows, a release that changes `global` follows the stanza of `global`.
-fn stanza<'a>(
-    settings: &'a Settings,
-    subcluster: &str,
-    changes_global: bool,
-) -> Option<&'a RolloutSettings> {
-    let own = settings.rollout.of(subcluster);
-    let rollout =
-        if own.windows.is_empty() && changes_global { settings.rollout.of(GLOBAL) } else { own };
-    (!rollout.windows.is_empty()).then_some(rollout)
+/// Whether a rollout, or its next wave, may start now.
+pub(super) fn is_open(input: &PlannerInput<'_>, subcluster: &str) -> bool {
+    let rollout = input.settings.rollout.of(subcluster);
+    // Without the time zone it is closed, because guessing the local time could start a rollout outside the window.
+    rollout.windows.is_empty()
+        || zone_and_time(rollout, input.zones, input.now)
+            .is_some_and(|(zone, now)| includes(&rollout.windows, minute_of_week(zone, now)))
 }
 
-/// Whether a release is subject to windows.
-pub(super) fn apply_to(settings: &Settings, subcluster: &str, changes_global: bool) -> bool {
-    stanza(settings, subcluster, changes_global).is_some()
-}
-
-/// Whether the rollout of a release, or its next wave, may start now.
-pub(super) fn is_open(input: &PlannerInput<'_>, subcluster: &str, changes_global: bool) -> bool {
-    let Some(rollout) = stanza(input.settings, subcluster, changes_global) else { return true };
-    // Guessing the local time could start a rollout outside the window.
-    let Some((zone, now)) = zone_and_time(rollout, input.zones, input.now) else { return false };
-    includes(&rollout.windows, minute_of_week(zone, now))
-}
-
-/// Whether the time alone can start a rollout, so that the planner has to run although none is in progress.
-pub fn awaits_window(states: &RolloutStates, settings: &Settings) -> bool {
-    states.iter().any(|(name, state)| {
-        state.track.as_ref().is_some_and(|track| {
-            track.has_waiting_release() && apply_to(settings, name, track.changes_global())
-        })
-    })
-}
-
-/// The windows that apply to the rollout in progress, or else to the newest release. `None` if there are none.
+/// The windows of a subcluster. `None` if it has none.
 pub(super) fn status(
     settings: &Settings,
     zones: &TimeZones,
     subcluster: &str,
-    track: Option<&Track>,
     now: Timestamp,
 ) -> Option<WindowStatus> {
-    let rollout = stanza(settings, subcluster, track.is_some_and(Track::next_changes_global))?;
+    let rollout =
+        Some(settings.rollout.of(subcluster)).filter(|rollout| !rollout.windows.is_empty())?;
     let mut status = WindowStatus {
         times: rollout.windows.iter().map(ToString::to_string).collect(),
         time_zone: rollout.time_zone.clone().unwrap_or_default(),
@@ -141,7 +113,7 @@ mod tests {
         let seconds = now.parse::<jiff::Timestamp>().unwrap().as_second().unsigned_abs();
         let now = Timestamp::default().plus(Duration::from_secs(seconds));
         let settings = Settings::parse(file.as_bytes()).unwrap();
-        status(&settings, &zones, "west", None, now).unwrap().summary()
+        status(&settings, &zones, "west", now).unwrap().summary()
     }
 
     #[test]

@@ -1,9 +1,9 @@
 //! Applies changes to other files: reversed in their own subcluster, or forward in another one.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use ecconfigd_base::secret_path;
-use git2::{Delta, DiffFile, DiffFindOptions, Error, Oid, Repository};
+use git2::{Error, Oid, Repository};
 
 use super::{MergeResult, MergeStrategy, MergeTrees, merge};
 use crate::protocol::Id;
@@ -66,23 +66,6 @@ pub fn undo(
         }
     }
     Ok(result)
-}
-
-/// The new path of each file that git considers renamed between two commits.
-pub fn renamed_paths(
-    repository: &Repository,
-    from: Id,
-    to: Id,
-) -> Result<BTreeMap<String, String>, Error> {
-    let before = repository.find_commit(from.into())?.tree()?;
-    let after = repository.find_commit(to.into())?.tree()?;
-    let mut diff = repository.diff_tree_to_tree(Some(&before), Some(&after), None)?;
-    diff.find_similar(Some(DiffFindOptions::new().renames(true)))?;
-    let path = |file: DiffFile<'_>| {
-        String::from_utf8_lossy(file.path_bytes().unwrap_or_default()).into_owned()
-    };
-    let renamed = diff.deltas().filter(|delta| delta.status() == Delta::Renamed);
-    Ok(renamed.map(|delta| (path(delta.old_file()), path(delta.new_file()))).collect())
 }
 
 /// The path of a secret without its suffix, as the server names it. `None` for any other file.

@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::message::Message;
 use ecconfigd_base::print;
+use ecconfigd_fleet::rollout::stable_global;
 use ecconfigd_git::protocol::Id;
+use ecconfigd_momentum::GLOBAL;
 use ecconfigd_replication::{Cut, stored_secret_keys};
 use ecconfigd_repository::BOOT;
 use ecconfigd_subversion::import::{self, SecretHandling, SvnExport};
@@ -23,11 +25,12 @@ pub(super) fn stable_commit(cut: &Cut, name: &str) -> Result<Option<Id>, Failure
         ));
     }
     let Some(state) = &cut.state else { return Ok(None) };
-    let stable = |subcluster: &str| state.overrides_of(subcluster).rollout?.stable();
+    let rollout = |subcluster: &str| state.overrides_of(subcluster).rollout;
 
     // Subversion has one `global` for all subclusters, so some would get it too early, or get half of a change.
-    let releases = state.subcluster_names().filter_map(|subcluster| stable(subcluster));
-    let globals: BTreeSet<u64> = releases.map(|release| release.global.revision).collect();
+    let rollouts = state.subcluster_names().filter_map(|subcluster| rollout(subcluster));
+    let globals: BTreeSet<Id> =
+        rollouts.filter_map(|rollout| Some(stable_global([&*rollout])?.commit)).collect();
     if globals.len() > 1 {
         return Err(Failure::temporary(
             Message::new("cannot export while subclusters run different revisions of global")
@@ -36,7 +39,11 @@ pub(super) fn stable_commit(cut: &Cut, name: &str) -> Result<Option<Id>, Failure
         ));
     }
     // A subcluster gets a stable release before it accepts its first commit.
-    Ok(Some(stable(name).map_or_else(|| state.value_of(name, BOOT), |release| release.own.commit)))
+    let stable = match name {
+        GLOBAL => globals.first().copied(),
+        _ => rollout(name).map(|rollout| rollout.stable.own.commit),
+    };
+    Ok(Some(stable.unwrap_or_else(|| state.value_of(name, BOOT))))
 }
 
 /// Selects a subcluster's new revisions up to `stable`, and decrypts or omits secrets. Writes nothing.

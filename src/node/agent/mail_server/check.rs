@@ -13,7 +13,6 @@ use ecconfigd_worktree::{TreeRejection, TreeValidator, WorkingCopy};
 
 use super::console::known_product;
 use super::shell::{ShellCommand, answer_of, configured_command, has_program};
-use crate::rejection::reject;
 use crate::report::is_node_working_copy;
 use crate::{Context, Error};
 
@@ -137,6 +136,6 @@ impl TreeValidator for TreeCheck<'_> {
         self.failed_on_full_disk.set(paths.is_ok_and(|paths| paths.is_disk_full()));
         let mut failure = failure.at_stage(FailureStage::Check);
         self.explain_silence(&mut failure);
-        Err(reject(*failure))
+        Err(TreeRejection(failure))
     }
 }

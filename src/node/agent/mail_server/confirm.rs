@@ -4,7 +4,6 @@
 use std::cell::Cell;
 use std::fs::File;
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::Path;
 use std::thread::sleep;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -15,7 +14,6 @@ use ecconfigd_momentum::answers::{Product, is_console_error};
 use ecconfigd_momentum::assumptions::{
     CONSOLE_PROGRAM, RELOAD_REQUEST, RELOAD_SUCCEEDED, VERSION_REQUEST,
 };
-use ecconfigd_worktree::{TreeRejection, TreeValidator};
 use nix::libc::O_NOFOLLOW;
 
 use super::console::{self, installed_console_command};
@@ -25,9 +23,7 @@ use super::reload::reload_command;
 use super::shell::{CommandFailure, ShellCommand, configured_command, has_succeeded};
 use super::traffic::around_reload;
 use crate::drift::record_installed_edits;
-use crate::node::moment;
 use crate::probe::{follow_installed_listeners, verify_all};
-use crate::rejection::reject;
 use crate::{AgentEvent, Context, Error};
 
 /// Overrides the health check command. Set in the process environment or the `environment` file.
@@ -36,8 +32,6 @@ pub const HEALTH_VARIABLE: &str = "ECCFG_HEALTH";
 pub const RESTART_VARIABLE: &str = "ECCFG_RESTART";
 /// The command that restores the configuration that the mail server had before its first release. It has no default.
 const RESTORE_VARIABLE: &str = "ECCFG_RESTORE";
-/// Holds the boot ID at the last automatic update.
-const BOOT_FILE: &str = "boot-id";
 /// An empty file whose modification time is that of the last health check. Setting it needs no disk space and no sync.
 const HEALTH_STAMP: &str = "health-checked";
 /// The timeout of a health check that does not follow a reload.
@@ -84,7 +78,7 @@ pub struct MailServer<'a> {
     version: Option<String>,
     restart: Option<String>,
     restore: Option<String>,
-    loaded_at: Cell<Option<SystemTime>>,
+    has_loaded: Cell<bool>,
 }
 
 impl<'a> MailServer<'a> {
@@ -102,7 +96,7 @@ impl<'a> MailServer<'a> {
             version,
             restart,
             restore,
-            loaded_at: Cell::default(),
+            has_loaded: Cell::default(),
         }))
     }
 
@@ -114,12 +108,13 @@ impl<'a> MailServer<'a> {
         self.restore.is_some()
     }
 
-    /// Runs the restore command, if there is one.
-    pub fn restore(&self) -> Result<(), Box<NodeFailure>> {
+    /// Runs the restore command, if there is one, and waits until the mail server is healthy.
+    pub fn restore(&self, time_limit: Duration) -> Result<(), Box<NodeFailure>> {
         let Some(line) = &self.restore else { return Ok(()) };
         self.context.emit(AgentEvent::Restoring);
         let result = ShellCommand::new(self.context, "restore", line).run(has_succeeded);
-        result.map(drop).map_err(|failure| failure.at_stage(FailureStage::Reload))
+        result.map_err(|failure| failure.at_stage(FailureStage::Reload))?;
+        self.wait_for_health(time_limit, || Ok(())).map(drop)
     }
 
     /// Has the mail server load the checked-out files. Each reload is killed after `time_limit`.
@@ -128,8 +123,7 @@ impl<'a> MailServer<'a> {
         let is_mail_server = console::known_product(self.context) == Some(Product::MailServer);
         let pending = PendingLoad::begin(self.context, is_mail_server && self.reloads_by_console());
 
-        // Taken before the load, because the mail server may miss an edit that is made during it.
-        self.loaded_at.set(Some(SystemTime::now()));
+        self.has_loaded.set(true);
         around_reload(self.context, || match restart {
             Some(line) => self.run_restart(line),
             None => self.run_reloads(&pending, time_limit),
@@ -204,41 +198,19 @@ impl<'a> MailServer<'a> {
         })
     }
 
-    /// When [`Self::load`] last started.
-    pub fn loaded_at(&self) -> Option<SystemTime> {
-        self.loaded_at.get()
-    }
-
-    /// Gives the mail server up to `time_limit` to start, once after each boot of the machine. Returns whether this
-    /// was that time.
-    pub fn wait_after_boot(&self, time_limit: Duration) -> bool {
-        let boot = moment::boot();
-        let has_rebooted =
-            console::read_record(self.context, BOOT_FILE).is_some_and(|last| last != boot);
-        if has_rebooted {
-            // The caller checks the health again, and reports a failure.
-            let _ = self.wait_for_health(time_limit, || Ok(()));
-            // Deleting works on a full disk too, where each revert would otherwise wait again.
-            let _ = console::record_path(self.context, BOOT_FILE).map(std::fs::remove_file);
-        }
-        console::write_record(self.context, BOOT_FILE, &boot);
-        has_rebooted
-    }
-
     /// Runs the health check once.
     pub fn check_health(&self) -> Result<(), Box<NodeFailure>> {
         self.check_health_within(HEALTH_TIMEOUT)
     }
 
-    /// Loads the files, and checks the health until [`Probation`] reaches a verdict. A failure of the SMTP probe ends
-    /// the wait at once. A restarted mail server is probed only when it is healthy.
-    pub fn load_and_wait(
+    /// After a load, checks the health until [`Probation`] reaches a verdict. A failure of the SMTP probe ends the wait
+    /// at once. A restarted mail server is probed only when it is healthy.
+    pub fn verify(
         &self,
         method: LoadMethod,
         time_limit: Duration,
         baseline: Option<&ProbeBaseline>,
     ) -> Result<(), Box<NodeFailure>> {
-        self.load(method, time_limit)?;
         let mut baseline = baseline.cloned();
         if let Some(baseline) = &mut baseline {
             follow_installed_listeners(self.context, baseline);
@@ -260,7 +232,7 @@ impl<'a> MailServer<'a> {
 
     /// Checks the health until [`Probation`] reaches a verdict, and runs `probe` between the checks. Returns whether it
     /// had to wait.
-    pub fn wait_for_health(
+    fn wait_for_health(
         &self,
         time_limit: Duration,
         probe: impl Fn() -> Result<(), Box<NodeFailure>>,
@@ -312,7 +284,7 @@ impl<'a> MailServer<'a> {
         record_installed_edits(self.context, &output.stdout);
         // Only the console can tell the cluster manager from a mail server, so it is asked if that is unknown or
         // after a load. Its response does not affect the health.
-        if console::known_product(self.context).is_none() || self.loaded_at().is_some() {
+        if console::known_product(self.context).is_none() || self.has_loaded.get() {
             let _ = self.ask_version(IDENTIFICATION_TIMEOUT);
         }
         Ok(())
@@ -343,33 +315,4 @@ fn wait_for_ports(pending: &PendingLoad<'_>, time_limit: Duration) -> Result<(),
         sleep(REOPEN_INTERVAL);
     }
     Ok(())
-}
-
-/// The trial of a new configuration. If it fails, the update restores the previous files, which needs no server.
-pub struct MailServerTrial<'a> {
-    pub mail_server: &'a MailServer<'a>,
-    pub method: LoadMethod,
-    pub time_limit: Duration,
-    pub baseline: Option<ProbeBaseline>,
-    /// Whether the files can pass although the disk is full afterwards.
-    pub tolerates_full_disk: bool,
-}
-
-impl TreeValidator for MailServerTrial<'_> {
-    fn validate(&self, _tree: &Path) -> Result<(), TreeRejection> {
-        let baseline = self.baseline.as_ref();
-        let result = self.mail_server.load_and_wait(self.method, self.time_limit, baseline);
-        result.map_err(|failure| reject(*failure))?;
-        let paths = self.mail_server.context.host.working_copy_paths();
-        // Files that fill the disk fail their trial, because the node could not fetch a fix for them.
-        if let Ok(paths) = paths
-            && !self.tolerates_full_disk
-            && paths.is_disk_full()
-        {
-            let output =
-                vec![format!("the disk of {} is full after the reload", paths.tree.display())];
-            return Err(reject(NodeFailure { output, ..NodeFailure::default() }));
-        }
-        Ok(())
-    }
 }

@@ -128,7 +128,7 @@ impl<'a> MailCounters<'a> {
     pub fn of(context: Context<'a>) -> Option<Self> {
         let source = CounterSource::of(context, || last_loaded(context)?.stats_listener)?;
         let directory = WorkingCopyPaths::of(&context.layout.working_copy()).ok()?.state;
-        let demand = AgentState::load(&directory).traffic;
+        let demand = AgentState::load(&directory).traffic_demand();
         Some(Self { context, directory, source, demand })
     }
 

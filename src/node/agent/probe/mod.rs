@@ -7,7 +7,6 @@
 //! | `smtp` | the client |
 //! | `certificate` | reads the mail server's certificate |
 //! | `command` | runs the site's own probe command |
-//! | `port_opening` | whether a release undoes the exposure of a port |
 //! | `status` | finds the failing checks for the node's report, with or without a `probe` stanza |
 //!
 //! A *round* runs each check once. The *baseline* lists the checks that passed before a change, and only those can
@@ -16,27 +15,24 @@
 mod certificate;
 mod command;
 mod endpoints;
-mod port_opening;
 mod smtp;
 pub mod status;
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use ecconfigd_api::{FailureStage, NodeFailure, ProbeRules, ReleaseId, SmtpListener};
+use ecconfigd_api::{Assignment, FailureStage, NodeFailure, ProbeRules, ReleaseId, SmtpListener};
 use ecconfigd_fleet::probe::{
     CheckResult, MAX_REPLY_TIMEOUT, ProbeBaseline, ProbeRound, ProbeStrikes, ProbeTarget,
     ProbeVerdict, ROUND_INTERVAL, targets,
 };
 use ecconfigd_worktree::WorkingCopy;
-use serde::{Deserialize, Serialize};
 
 use crate::AgentEvent;
 
 use self::command::ProbeCommand;
 use self::endpoints::committed_listeners;
 pub use self::endpoints::{NodeProbe, installed_listeners};
-pub use self::port_opening::PortOpening;
 pub use self::smtp::is_own_address;
 use crate::mail_server::traffic::MailCounters;
 use crate::redaction::redactor;
@@ -45,21 +41,28 @@ use crate::{Context, Error};
 /// The pause before a single round with failures is repeated.
 const RETRY: Duration = Duration::from_millis(300);
 
-/// What the node needs to probe an unproven release.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ProbeGuard {
-    pub release: ReleaseId,
-    pub baseline: ProbeBaseline,
+/// The `probe` stanza of `assignment` with this node's own settings. `None` if there is none, or it is turned off.
+pub fn own_rules(
+    context: Context<'_>,
+    assignment: &Assignment,
+) -> Result<Option<ProbeRules>, Error> {
+    let Some(rules) = stanza(assignment) else { return Ok(None) };
+    Ok(NodeProbe::of(context)?.apply(rules))
 }
 
-/// Probes the mail server before it changes from the release `before` to `after`.
+fn stanza(assignment: &Assignment) -> Option<&ProbeRules> {
+    assignment.settings.as_ref()?.probe.as_deref()
+}
+
+/// Probes the mail server before it changes from the release `before` to `after`. With `may_hide`, that may
+/// restrict a public port to loopback addresses.
 pub fn take_baseline(
     context: Context<'_>,
     working_copy: &WorkingCopy,
     rules: &ProbeRules,
     before: ReleaseId,
     after: ReleaseId,
-    may_hide: impl Fn(u16) -> bool,
+    may_hide: bool,
 ) -> Result<ProbeBaseline, Error> {
     let (old_listeners, new_listeners) = match installed_listeners(context)? {
         // A command knows only the installed configuration, so `follow_installed_listeners` runs it again after the reload.
@@ -74,8 +77,9 @@ pub fn take_baseline(
     let targets = targets(rules, running);
     let round = run_with_retry(context, &targets, MAX_REPLY_TIMEOUT);
     let mut baseline = ProbeBaseline::new(rules, targets, &round);
-    baseline.note_public(running);
-    baseline.allow_hiding(may_hide);
+    if !may_hide {
+        baseline.note_public(running);
+    }
 
     let failed = round.problems().filter(|result| result.has_failed());
     let mut failures: Vec<String> = failed.map(ToString::to_string).collect();

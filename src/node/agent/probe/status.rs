@@ -5,15 +5,16 @@
 use std::fs;
 use std::path::Path;
 
-use ecconfigd_api::{NodeHealth, ProbeRules, ReleaseId, SmtpListener};
+use ecconfigd_api::{Assignment, NodeHealth, ProbeRules, ReleaseId, SmtpListener};
 use ecconfigd_base::files;
 use ecconfigd_base::message::ToMessage;
 use ecconfigd_base::time::unix_now;
 use ecconfigd_fleet::probe::{MAX_REPLY_TIMEOUT, MIN_REPLY_TIMEOUT, ProbeBaseline, targets};
+use ecconfigd_worktree::WorkingCopy;
 use serde::{Deserialize, Serialize};
 
 use super::smtp::{TIMED_OUT, is_local};
-use super::{NodeProbe, ProbeCommand, listeners, run_with_retry};
+use super::{NodeProbe, ProbeCommand, listeners, run_with_retry, stanza};
 use crate::mail_server::reload;
 use crate::report::{is_node_working_copy, report_status};
 use crate::state::AgentState;
@@ -38,8 +39,6 @@ struct ProbeStatus {
     passed: Option<ProbeBaseline>,
     /// What had worked with the release before it.
     expected: Option<ProbeBaseline>,
-    /// The last stable release, and what had worked with it.
-    stable: Option<(ReleaseId, ProbeBaseline)>,
 }
 
 impl ProbeStatus {
@@ -52,24 +51,13 @@ impl ProbeStatus {
         if self.release == release { self.expected } else { self.passed }
     }
 
-    /// What has worked with `release`, if that is the probed or the last stable one.
-    fn passed_with(&self, release: ReleaseId) -> Option<ProbeBaseline> {
-        if self.release == release {
-            return self.passed.clone();
-        }
-        let (stable, passed) = self.stable.as_ref()?;
-        (*stable == release).then(|| passed.clone())
-    }
-
     /// Whether these results still apply. They expire with the release or the rules, and after [`REPEAT_SECONDS`]
     /// while a check fails or the release is not stable.
-    fn is_current(&self, state: &AgentState, now: i64) -> bool {
-        let memory = &state.memory;
-        let is_unproven = state.has_rollouts && memory.last_stable != memory.installed;
+    fn is_current(&self, release: ReleaseId, assignment: &Assignment, now: i64) -> bool {
         let is_recent = (0..REPEAT_SECONDS).contains(&now.saturating_sub(self.time));
-        let needs_repeating = self.failures.is_some() || is_unproven;
-        memory.installed == Some(self.release)
-            && self.rules == state.probe_rules
+        let needs_repeating = self.failures.is_some() || release != assignment.stable.id();
+        self.release == release
+            && self.rules.as_ref() == stanza(assignment)
             && (is_recent || !needs_repeating)
     }
 }
@@ -79,14 +67,17 @@ pub fn failures(state_directory: &Path) -> Option<String> {
     ProbeStatus::load(state_directory)?.failures
 }
 
-/// The checks that passed when they last ran before `release` was installed.
-pub fn passed_before(state_directory: &Path, release: ReleaseId) -> Option<ProbeBaseline> {
-    ProbeStatus::load(state_directory)?.passed_before(release)
-}
-
-/// The checks that passed with the node's last `stable` release.
-pub fn passed_with(state_directory: &Path, stable: ReleaseId) -> Option<ProbeBaseline> {
-    ProbeStatus::load(state_directory)?.passed_with(stable)
+/// The checks that passed when they last ran before `release` was installed, as far as they apply to it.
+pub fn earlier_baseline(
+    context: Context<'_>,
+    working_copy: &WorkingCopy,
+    rules: &ProbeRules,
+    release: ReleaseId,
+) -> Option<ProbeBaseline> {
+    let mut baseline = ProbeStatus::load(&working_copy.paths.state)?.passed_before(release)?;
+    baseline.follow_rules(rules);
+    baseline.follow_listeners(&listeners(context, working_copy, release).unwrap_or_default());
+    Some(baseline)
 }
 
 /// Runs the checks if that is due, and reports a different result. Logs an error, and then returns false.
@@ -138,27 +129,22 @@ fn try_refresh(context: Context<'_>) -> Result<(), Error> {
     let directory = context.host.working_copy_paths()?.state;
     let state = AgentState::load(&directory);
     let previous = ProbeStatus::load(&directory);
-    let Some(release) = state.memory.installed else { return Ok(()) };
-    if state.memory.trial.is_some()
-        || previous.as_ref().is_some_and(|status| status.is_current(&state, unix_now()))
-    {
-        return Ok(());
-    }
-
-    // Results from a mail server that is down would replace the record of what has worked.
-    if state.memory.health == NodeHealth::Unhealthy && previous.is_some() {
+    let Some(memory) = &state.memory else { return Ok(()) };
+    let reloads = reload::is_enabled(context)?;
+    // Results from a mail server that is down or reloading would replace the record of what has worked.
+    let is_running = memory.loaded().is_some() && memory.health() == NodeHealth::Healthy;
+    let release = memory.current().release.id();
+    let is_current =
+        |status: &ProbeStatus| status.is_current(release, memory.assignment(), unix_now());
+    if (reloads && !is_running) || previous.as_ref().is_some_and(is_current) {
         return Ok(());
     }
 
     let reported = previous.as_ref().and_then(|status| status.failures.clone());
+    let stanza = stanza(memory.assignment()).cloned();
     let own = NodeProbe::of(context)?;
-    let reloads = reload::is_enabled(context)?;
-    let rules = own.apply(&state.probe_rules.clone().unwrap_or_default()).filter(|_| reloads);
-    let overrides_stanza = own == NodeProbe::Off && state.probe_rules.is_some();
-    // A report in the middle of a reload would show that as failed.
-    if reloads && state.memory.reload_pending {
-        return Ok(());
-    }
+    let rules = own.apply(&stanza.clone().unwrap_or_default()).filter(|_| reloads);
+    let overrides_stanza = own == NodeProbe::Off && stanza.is_some();
     // Without a probe, there may still be a warning to add or an old failure to clear.
     if rules.is_none() && !overrides_stanza && reported.is_none() {
         return Ok(());
@@ -168,16 +154,13 @@ fn try_refresh(context: Context<'_>) -> Result<(), Error> {
         return Ok(());
     }
 
-    let stable = state.memory.last_stable;
-    let passed_with_stable = stable.and_then(|stable| previous.as_ref()?.passed_with(stable));
     let mut status = ProbeStatus {
         release,
-        rules: state.probe_rules.clone(),
+        rules: stanza,
         time: unix_now(),
         failures: overrides_stanza.then(|| TURNED_OFF.to_owned()),
         passed: None,
         expected: previous.and_then(|last| last.passed_before(release)),
-        stable: stable.zip(passed_with_stable),
     };
     if let Some(rules) = &rules {
         match listeners(context, &working_copy, release) {
@@ -187,7 +170,7 @@ fn try_refresh(context: Context<'_>) -> Result<(), Error> {
     }
 
     // If an update has run meanwhile, the results may be those of another release.
-    if AgentState::load(&directory).memory != state.memory {
+    if AgentState::load(&directory).memory.is_none_or(|after| after.loaded() != memory.loaded()) {
         return Ok(());
     }
     let file = directory.join(FILE);
@@ -202,6 +185,8 @@ fn try_refresh(context: Context<'_>) -> Result<(), Error> {
 
 #[cfg(test)]
 mod tests {
+    use ecconfigd_api::{NumberedCommit, Release};
+    use ecconfigd_fleet::node::NodeMemory;
     use ecconfigd_git::protocol::Id;
 
     use super::*;
@@ -216,7 +201,6 @@ mod tests {
             failures: None,
             passed: None,
             expected: None,
-            stable: None,
         }
     }
 
@@ -232,14 +216,16 @@ mod tests {
 
     #[test]
     fn checks_repeat_only_after_a_change_in_a_bake_or_to_clear_a_failure() {
-        let mut state = AgentState::default();
-        (state.memory.installed, state.memory.last_stable) = (Some(RELEASE), Some(RELEASE));
-        assert!(passed().is_current(&state, 86_400));
+        let none = NumberedCommit { commit: Id::ZERO, revision: 0 };
+        let assignment = NodeMemory::unnumbered_assignment(Release { own: none, global: none });
+        assert!(passed().is_current(RELEASE, &assignment, 86_400));
         let failed = ProbeStatus { failures: Some("refused".into()), ..passed() };
-        assert!(failed.is_current(&state, 1) && !failed.is_current(&state, REPEAT_SECONDS));
-        (state.has_rollouts, state.memory.last_stable) = (true, None);
-        assert!(!passed().is_current(&state, REPEAT_SECONDS));
-        state.probe_rules = Some(ProbeRules::default());
-        assert!(!passed().is_current(&state, 1));
+        assert!(failed.is_current(RELEASE, &assignment, 1));
+        assert!(!failed.is_current(RELEASE, &assignment, REPEAT_SECONDS));
+        let candidate = ReleaseId { own: Id::from_bytes([1; 20]), ..RELEASE };
+        let baking = ProbeStatus { release: candidate, ..passed() };
+        assert!(!baking.is_current(candidate, &assignment, REPEAT_SECONDS));
+        let with_stanza = ProbeStatus { rules: Some(ProbeRules::default()), ..passed() };
+        assert!(!with_stanza.is_current(RELEASE, &assignment, 1));
     }
 }

@@ -1,137 +1,170 @@
-//! The end of a run: its result, its closing messages, the hook and the cleanup.
+//! The end of a run: its result, its closing messages and the cleanup.
 
-use ecconfigd_api::{AssignmentKind, NodeHealth};
-use ecconfigd_client::combine_small_packs;
-use ecconfigd_fleet::agent::AgentOutcome;
-use ecconfigd_worktree::WorkingCopy;
+use ecconfigd_api::{NodeFailure, NodeHealth};
+use ecconfigd_base::time::unix_now;
+use ecconfigd_fleet::node::NodeTree;
+use ecconfigd_worktree::{Snapshots, TreeId};
 
-use super::{Execution, FailedIn, RunEnd, StoreOutcome, recovery, secrets};
+use super::{Run, secrets};
+use crate::assignment::{commits_of, heads_at};
+use crate::checkout::combine_packs;
 use crate::mail_server::reload::ReloadError;
-use crate::mail_server::restart::RestartWarning;
 use crate::mail_server::traffic::MailCounters;
-use crate::mail_server::{duravip, reload};
-use crate::rejection::IncomingRevisions;
+use crate::mail_server::{duravip, reload, restart};
+use crate::rejection::{IncomingRevisions, UpdateRejection, WayBack};
 use crate::report::record_failure;
+use crate::state::{AgentState, ids};
 use crate::update::UpdateResult;
 use crate::{AgentEvent, Error};
 
-impl Execution<'_> {
-    /// Ends a run that has no action left: runs the hook, stores the result, and cleans up.
-    pub(super) fn conclude(&mut self, outcome: AgentOutcome) -> Result<RunEnd, Error> {
-        recovery::record_working_edits(self);
-        recovery::update_health_monitoring(self);
+impl Run<'_> {
+    /// Ends a run that has no action left. `unchanged` is its result if it has done nothing.
+    pub(super) fn conclude(mut self, unchanged: UpdateResult) -> Result<UpdateResult, Error> {
         let context = self.update.context;
         // A health check alone neither retries nor resolves what the last update has left.
-        let is_update =
-            self.remote.is_some() || self.events.has_acted || outcome != AgentOutcome::Offline;
-        let mut result = self.result_of(outcome);
-        self.show_outcome(outcome);
-        retry_announcement(self);
+        let is_update = self.remote.is_some() || self.events.has_acted;
+        let mut result = self.result();
+        self.show_outcome();
+        self.retry_announcement();
 
-        if is_update && self.is_hook_due() {
+        let is_loaded = self.memory.loaded().is_some() || !self.has_mail_server();
+        if is_update
+            && is_loaded
+            && !self.memory.assignment().is_held
+            && !self.state.hook_paths.is_empty()
+        {
             // Stored first, so that a crash in the hook repeats the hook and not the update.
-            self.store()?;
-            if let Err(error) = run_hook(self) {
-                // A release that has failed is the more important error.
-                if self.events.failed.is_some() {
-                    context.emit(AgentEvent::HookFailed(&error));
-                } else {
-                    result = Err(error);
-                }
+            let stored = self.store();
+            let hook = self.run_hook().map_err(|failure| Error::from(ReloadError::Hook(failure)));
+            match (&result, hook) {
+                (Err(_), Err(error)) => context.emit(AgentEvent::HookFailed(&error)),
+                (_, hook) => result = result.and(hook).and(stored),
             }
             self.events.has_acted = true;
         }
-
         if is_update {
-            record_failure(&mut self.state, result.as_ref().err());
+            // Another server may succeed, so that is no failure of the node, which would stop a wave.
+            let error = result.as_ref().err().filter(|error| !error.is_server_specific());
+            record_failure(&mut self.state, error);
         }
+        self.state.has_found_edits &= self.live.tree.is_modified();
+        self.state.restart.take_if(|pending| pending.is_done());
         match self.store() {
-            Ok(StoreOutcome::Stored) => {}
-            Ok(StoreOutcome::Overtaken) => return Ok(RunEnd::Overtaken),
-            Err(error) if self.events.has_acted && self.commands.mail_server.is_some() => {
+            Ok(()) => self.clean_up(),
+            Err(error) if self.events.has_acted && self.has_mail_server() => {
                 result = result.and(Err(error))
             }
             Err(error) => tracing::debug!("{error}"),
         }
-        if let Err(error @ Error::Rejected { is_repeat: false, .. }) = &result {
-            context.emit(AgentEvent::Rejected(error));
-        }
+        self.update.is_watched.set(
+            self.has_mail_server() && (self.memory.is_watching() || !self.memory.is_settled()),
+        );
 
-        attribute_traffic(self);
-        self.record_restart_needed(RestartWarning::Show);
-        secrets::prune_secrets(self);
-        if self.events.has_acted {
-            combine_packs(self.working_copy);
+        match result {
+            Err(error @ Error::Rejected { is_repeat: false, .. }) => {
+                context.emit(AgentEvent::Rejected(&error));
+                Err(error)
+            }
+            _ if unchanged == UpdateResult::Waiting => Ok(unchanged),
+            // Already reported. Otherwise the timer would repeat the error every minute.
+            Err(Error::Reload(ReloadError::Load { .. }))
+                if self.update.mode.is_automatic && !self.events.has_acted =>
+            {
+                Ok(unchanged)
+            }
+            Err(error) => Err(error),
+            Ok(()) if self.events.has_acted => Ok(UpdateResult::Updated),
+            Ok(()) => Ok(unchanged),
         }
-
-        Ok(RunEnd::Finished(match result {
-            Err(Error::Refused(_)) if self.events.is_postponed => UpdateResult::Postponed,
-            Err(error) => return Err(error),
-            Ok(()) if self.events.has_acted => UpdateResult::Updated,
-            Ok(()) => UpdateResult::UpToDate,
-        }))
     }
 
     /// The most important error of the run.
-    fn result_of(&mut self, outcome: AgentOutcome) -> Result<(), Error> {
-        let failures = &self.state.memory.failures;
-        let failed = self
-            .events
-            .failed
-            .filter(|release| failures.iter().any(|failed| failed.release == *release));
-        let is_blocked = matches!(outcome, AgentOutcome::Blocked(_));
-        let obstacle = self.events.obstacle.take().filter(|_| is_blocked);
-        let reload_failure = self.events.reload_failure.take();
+    fn result(&mut self) -> Result<(), Error> {
+        let context = self.update.context;
+        let obstacle = self.events.obstacle.take();
+        // The failure of an earlier run stands until a trial passes.
+        let earlier = self.state.failure_details.clone().filter(|_| !self.memory.is_settled());
+        let awaits_start = self.memory.awaits_start();
+        let load_failure =
+            self.events.load_failure.take().or(earlier.filter(|_| self.has_mail_server()));
+        let load_error =
+            load_failure.map(|failure| Error::from(ReloadError::Load { failure, awaits_start }));
 
-        if let Some(release) = failed {
-            let context = self.update.context;
-            if let Some(failure) = &reload_failure {
-                context.emit(AgentEvent::RevertReloadFailed(failure));
-            }
-            if let Some(error) = &obstacle {
+        if let Some((tree, failure)) = self.events.rejected.take() {
+            for error in load_error.iter().chain(&obstacle) {
                 context.emit(AgentEvent::Failed(error));
             }
-            return Err(self.rejection(release, FailedIn::ThisRun));
+            return Err(self.rejection(tree, failure, false));
         }
-        if let Some(error) = obstacle {
+        if let Some(error) = obstacle.or(load_error) {
             return Err(error);
         }
-        if let AgentOutcome::Deferred(release) = outcome {
-            return Err(Error::Deferred(IncomingRevisions::describe(&self.incoming(release))));
+        if self.remote.is_none() || self.memory.assignment().is_held {
+            return Ok(());
         }
-        if let Some(failure) = reload_failure {
-            return Err(ReloadError::Reload(failure).into());
+        let Some(assigned) = self.memory.assigned_tree() else { return Ok(()) };
+        if self.memory.has_rejected_assignment(self.has_mail_server()) {
+            return Err(self.rejection(assigned, self.state.cause(&self.memory), true));
         }
-        if let AgentOutcome::Failed(release) = outcome {
-            return Err(self.rejection(release, FailedIn::EarlierRun));
-        }
-        self.events.take_secret_failure(self.current).map_or(Ok(()), Err)
+        Ok(())
     }
 
-    /// Shows the closing messages of a run: the node's revisions, a stopped rollout that holds it back, and a
-    /// one-time warning if it has no reload command.
-    fn show_outcome(&mut self, outcome: AgentOutcome) {
+    fn rejection(&self, tree: NodeTree, failure: NodeFailure, is_repeat: bool) -> Error {
+        let assignment = self.memory.assignment();
+        let mut rejection = UpdateRejection::new(failure, self.incoming(tree));
+        if self.memory.current().is_earlier_configuration() {
+            rejection.way_back = WayBack::OwnConfiguration;
+        } else if self.live.tree.files == tree.files {
+            rejection.way_back = WayBack::None;
+        }
+        if tree.release != assignment.stable {
+            rejection.rollout = Some(self.working_copy.own_checkout().subcluster.clone());
+        }
+        Error::Rejected { rejection: Box::new(rejection), is_repeat }
+    }
+
+    /// The revisions that `tree` adds to what the node runs without it.
+    pub(super) fn incoming(&self, tree: NodeTree) -> IncomingRevisions {
+        let snapshots = self.memory.snapshots().map(|(snapshot, _)| snapshot);
+        let others = [self.memory.current()].into_iter().chain(snapshots);
+        let mut others =
+            others.filter(|other| other.files != tree.files && !other.is_earlier_configuration());
+        let before = others.next().map_or(self.memory.assignment().stable, |other| other.release);
+        IncomingRevisions::between(self.working_copy, before.id(), tree.release.id())
+    }
+
+    /// Shows the closing messages of a run.
+    fn show_outcome(&mut self) {
         let context = self.update.context;
+        let assignment = self.memory.assignment();
+        if let Some(directory) = self.directory.as_ref().filter(|_| self.events.has_replaced_tree) {
+            context.emit(AgentEvent::TreeReplaced { working_copy: self.working_copy, directory });
+        }
+        if self.events.has_acted {
+            restart::warn(
+                context,
+                self.state.restart.as_ref().filter(|_| self.events.needs_restart),
+            );
+        }
         // An automatic update stays silent, because the timer would print this every minute.
-        if matches!(outcome, AgentOutcome::Current | AgentOutcome::Ahead)
-            && !self.update.mode.is_automatic
-            && !self.events.has_shown_revisions
-        {
-            self.show_revisions();
+        if !self.update.mode.is_automatic && self.remote.is_some() && !self.events.has_acted {
+            if self.memory.is_assigned(self.memory.current()) || assignment.is_held {
+                context.emit(AgentEvent::AtRevisions(&heads_at(
+                    self.working_copy,
+                    self.live.tree.release,
+                )));
+            }
+            let is_left_out =
+                !assignment.is_held && !self.memory.is_assigned(self.memory.current());
+            if is_left_out && self.facts().is_templates {
+                context.emit(AgentEvent::TemplatesNotLoaded);
+            }
+            self.update.explain_assignment(self.working_copy, assignment);
         }
-        let subcluster = &self.working_copy.own_checkout().subcluster;
-        // A node that has just reverted has already said why.
-        let is_idle = !self.events.has_acted && !self.update.mode.is_automatic;
-        if is_idle && self.response.assignment.is_stopped {
-            context.emit(AgentEvent::HeldBack { subcluster });
-        }
-        if is_idle && self.response.assignment.kind == AssignmentKind::Held {
-            context.emit(AgentEvent::NodeHeld);
-        }
-        if self.commands.mail_server.is_some() {
+        if self.has_mail_server() {
             self.state.warned_of_no_reload = false;
         } else if self.update.reloads()
-            && self.state.memory.reload_pending
+            && self.events.has_installed
             && !self.state.warned_of_no_reload
         {
             self.state.warned_of_no_reload = true;
@@ -139,58 +172,47 @@ impl Execution<'_> {
         }
     }
 
-    /// Whether to run `ECCFG_HOOK` now. The hook follows the reload, and must not see a local commit that waits for
-    /// its wave.
-    fn is_hook_due(&self) -> bool {
-        let memory = &self.state.memory;
-        !self.state.hook_paths.is_empty()
-            && (!memory.reload_pending || self.commands.mail_server.is_none())
-            && memory.installed == Some(self.current)
+    /// Repeats a DuraVIP announcement that is still due after a reload.
+    fn retry_announcement(&self) {
+        let context = self.update.context;
+        let is_running =
+            self.memory.loaded().is_some() && self.memory.health() == NodeHealth::Healthy;
+        // The load has already reported the failure, and the node's report keeps showing it.
+        if is_running
+            && duravip::is_due(context)
+            && let Err(failure) = duravip::announce(context)
+        {
+            tracing::debug!("cannot announce the view to DuraVIP: {}", failure.cause());
+        }
     }
-}
 
-/// Passes the changed paths to `ECCFG_HOOK`, if that is set. After a failure, they stay queued for the next run.
-fn run_hook(run: &mut Execution<'_>) -> Result<(), Error> {
-    if let Some(line) = &run.commands.hook {
-        reload::run_hook(run.update.context, line, &run.state.hook_paths)?;
-    }
-    run.state.hook_paths.clear();
-    Ok(())
-}
+    /// Deletes what the stored state no longer needs, and passes on what the run has found out.
+    fn clean_up(&mut self) {
+        if let Some(loaded) = self.memory.loaded()
+            && let Some(counters) = MailCounters::of(self.update.context)
+        {
+            counters
+                .follow_release(loaded.release.id(), Some(self.memory.assignment().stable.id()));
+        }
+        // This saves the report a scan, which would take longer than the update itself.
+        let commits = ids(&commits_of(self.working_copy, self.live.checked_out));
+        AgentState::update_if_possible(&self.working_copy.paths.state, |record| {
+            if self.live.edits.is_some() {
+                record.clean_scan = None;
+            } else if self.events.has_acted {
+                record.clean_scan = Some((commits, unix_now()));
+            }
+        });
 
-/// Repeats a DuraVIP announcement that is still due after a reload.
-fn retry_announcement(run: &Execution<'_>) {
-    let context = run.update.context;
-    let memory = &run.state.memory;
-    let is_running = run.commands.mail_server.is_some()
-        && !memory.reload_pending
-        && memory.health == NodeHealth::Healthy;
-    // The load has already reported the failure, and the node's report keeps showing it.
-    if is_running
-        && duravip::is_due(context)
-        && let Err(failure) = duravip::announce(context)
-    {
-        tracing::debug!("cannot announce the view to DuraVIP: {}", failure.cause());
-    }
-}
-
-/// Records in the traffic history which release the mail server runs.
-fn attribute_traffic(run: &Execution<'_>) {
-    if let Some(loaded) = run.state.memory.installed
-        && run.is_node
-        && !run.state.memory.reload_pending
-        && let Some(counters) = MailCounters::of(run.update.context)
-    {
-        let stable = run.state.has_rollouts.then(|| run.response.assignment.stable.id());
-        counters.follow_release(loaded, stable);
-    }
-}
-
-/// Combines the small packs of each repository. Fetches add packs, and libgit2 gets slower with each one.
-fn combine_packs(working_copy: &WorkingCopy) {
-    for checkout in &working_copy.checkouts {
-        if let Err(error) = combine_small_packs(&checkout.repository) {
-            tracing::debug!("cannot combine the packs of {}: {error}", checkout.subcluster);
+        let kept = Vec::from_iter(self.memory.snapshots().map(|(_, copy)| TreeId(copy)));
+        if let Err(error) = Snapshots::of(self.working_copy, self.lock)
+            .and_then(|snapshots| snapshots.retain(&kept))
+        {
+            tracing::debug!("cannot delete old snapshots: {error}");
+        }
+        secrets::prune(self);
+        if self.events.has_acted {
+            combine_packs(self.working_copy);
         }
     }
 }

@@ -1,64 +1,47 @@
-//! Carries out the actions of an [`AgentRun`], which makes all decisions. [`actions`] has one function for each.
+//! One update of the node's own working copy, under its lock. [`NodeMemory`] makes all decisions.
 //!
-//! A *run* is one update of the working copy. It starts without the lock, and takes it before it changes files. If
-//! another eccfg has acted by then, the run is *overtaken*, and the caller starts a new one.
+//! | file | content |
+//! |---|---|
+//! | `mod` | accepts the assignment, and carries out actions until none is left |
+//! | `live` | finds out which tree the live directory has |
+//! | `install` | puts a tree into the live directory |
+//! | `trial` | has the mail server load it, and keeps a snapshot |
+//! | `secrets` | fetches, repairs and prunes plaintexts |
+//! | `conclude` | the result, the closing messages and the cleanup |
 
-mod actions;
 mod conclude;
-mod probe;
-mod recovery;
-mod reserve;
+mod install;
+pub mod live;
 mod secrets;
 mod trial;
 
 use std::env;
 use std::path::PathBuf;
 
-use ecconfigd_api::{Assignment, AssignmentKind, NodeFailure, NodeHealth, ReleaseId};
-use ecconfigd_base::message::Message;
+use ecconfigd_api::{Assignment, NodeFailure, NodeHealth, Release};
 use ecconfigd_client::Remote;
-use ecconfigd_fleet::agent::{
-    ActionResult, AgentAction, AgentMemory, AgentRequest, AgentRun, NodeFiles,
+use ecconfigd_fleet::node::{
+    AssignedFiles, BuildAbility, MailServerControl, NodeAction, NodeFacts, NodeMemory, NodeTree,
 };
-use ecconfigd_fleet::probe::ProbeBaseline;
-use ecconfigd_fleet::traffic::TrafficDemand;
-use ecconfigd_worktree::{
-    GLOBAL, RejectedBy, TreeRejection, TreeValidator, WorkingCopy, WorkingCopyLock,
-};
+use ecconfigd_git::protocol::Id;
+use ecconfigd_worktree::{MergeStrategy, WorkingCopy, WorkingCopyLock, committed_files_id};
 
-use super::assignment::{CheckedOutFiles, ServerAssignment, checked_out, commits_of};
-use super::probe::NodeProbe;
-use super::rejection::{IncomingRevisions, UpdateRejection, reject};
-use super::report::{is_node_working_copy, record_failure};
-use super::state::AgentState;
-use super::update::{OlderRevision, Update, UpdateResult};
+use self::live::ScannedDirectory;
+use crate::assignment::{ServerAssignment, commits_of};
+use crate::checkout::{AllowedHistory, conflict_error, ensure_updatable, fetch_release};
+use crate::heads::newest_heads;
 use crate::mail_server::check::TreeCheck;
 use crate::mail_server::confirm::MailServer;
-use crate::mail_server::restart::RestartWarning;
-use crate::mail_server::{loaded, reload, restart};
-use crate::report::report_status;
+use crate::mail_server::{loaded, reload};
+use crate::monitor::HealthCheck;
+use crate::node::moment;
+use crate::report::{record_failure, report_status};
+use crate::state::AgentState;
+use crate::update::{Update, UpdateResult};
 use crate::{AgentEvent, Error};
 
-/// How a run ended, if it did not fail.
-pub enum RunEnd {
-    Finished(UpdateResult),
-    /// Another eccfg has changed the node, or may be changing it. The run has changed nothing.
-    Overtaken,
-}
-
-/// Whether a run could store its state.
-enum StoreOutcome {
-    Stored,
-    /// The run does not hold the lock, and another eccfg has changed the state first.
-    Overtaken,
-}
-
-/// When a release has failed.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum FailedIn {
-    ThisRun,
-    EarlierRun,
-}
+/// A round has at most eight trials. This bounds a run while somebody keeps editing the files.
+const MAX_ACTIONS: usize = 20;
 
 /// The node's commands, from the process environment and the `environment` file.
 #[derive(Default)]
@@ -67,7 +50,6 @@ struct NodeCommands<'a> {
     /// `None` if updates do not reload a mail server.
     mail_server: Option<MailServer<'a>>,
     hook: Option<String>,
-    probe: NodeProbe,
 }
 
 impl<'a> NodeCommands<'a> {
@@ -76,46 +58,31 @@ impl<'a> NodeCommands<'a> {
             check: TreeCheck::of(update.context, working_copy)?,
             mail_server: MailServer::of(update.context)?.filter(|_| update.reloads()),
             hook: update.context.variable(reload::HOOK)?,
-            probe: NodeProbe::of(update.context)?,
         })
-    }
-
-    fn checks(&self) -> Checks<'_> {
-        match &self.check {
-            Some(check) if check.is_live => Checks { staged: None, live: Some(check) },
-            Some(check) => Checks { staged: Some(check), live: None },
-            None => Checks::default(),
-        }
     }
 }
 
-/// The node's check, as the validator of either the staged tree or the live one.
-#[derive(Default)]
-struct Checks<'a> {
-    staged: Option<&'a dyn TreeValidator>,
-    live: Option<&'a dyn TreeValidator>,
+/// A server, and what it has just sent.
+pub struct ServerContact<'a> {
+    pub remote: &'a mut Remote,
+    pub response: &'a ServerAssignment,
+    /// Whether a majority of the servers, or the user, has accepted that the assignment may be older than the node's.
+    pub is_trusted: bool,
 }
 
 /// One update in progress.
-struct Execution<'a> {
+struct Run<'a> {
     update: &'a Update<'a>,
     /// `None` for a revert that must not wait for a server.
     remote: Option<&'a mut Remote>,
     working_copy: &'a mut WorkingCopy,
-    lock: &'a mut Option<WorkingCopyLock>,
-    response: &'a ServerAssignment,
+    lock: &'a WorkingCopyLock,
     commands: &'a NodeCommands<'a>,
-    /// Whether the node may move to a revision that the server cannot have assigned in the normal course.
-    accepts_older: bool,
-    /// Whether the assignment is older than one that the node has seen.
-    is_restored: bool,
-    /// Whether this is the node's own working copy, which the mail server reads.
-    is_node: bool,
-    /// The checked-out release.
-    current: ReleaseId,
+    /// Without its memory, which is `memory`.
     state: AgentState,
-    /// The state as it is on disk.
-    stored: AgentState,
+    memory: NodeMemory,
+    live: ScannedDirectory,
+    build: BuildAbility,
     /// The current directory at the start. Swapping the trees changes its path.
     directory: Option<PathBuf>,
     events: RunEvents,
@@ -124,500 +91,326 @@ struct Execution<'a> {
 /// What has happened in a run, for its messages and its result.
 #[derive(Default)]
 struct RunEvents {
-    /// Whether an action other than a health check has run.
     has_acted: bool,
-    /// Whether the checked-out files are known to pass the check.
-    is_checked: bool,
-    has_shown_revisions: bool,
-    /// Whether the disk was full before the current action, which therefore spends the reserve.
-    uses_reserve: bool,
-    /// The release that has failed in this run.
-    failed: Option<ReleaseId>,
-    /// Why it failed. Unlike the stored cause, this has the complete output.
-    cause: Option<TreeRejection>,
-    /// Why the last action was blocked.
+    /// Whether the files that a mail server reads have changed.
+    has_installed: bool,
+    /// Whether that has changed an option that a reload does not apply.
+    needs_restart: bool,
+    /// Whether a trial has run since the assignment arrived. Its rollout may have stopped meanwhile.
+    is_assignment_stale: bool,
+    has_replaced_tree: bool,
+    /// The first release that was rejected, and why. Unlike the stored cause, this has the complete output.
+    rejected: Option<(NodeTree, NodeFailure)>,
+    /// Why the last trial has failed, if that has rejected no release.
+    load_failure: Option<Box<NodeFailure>>,
+    /// Why the node cannot build the assigned release.
     obstacle: Option<Error>,
-    /// Whether the obstacle is `autoupdate=ifunchanged`, which is not an error of the command.
-    is_postponed: bool,
-    /// Why the plaintexts of this release could not be repaired.
-    secret_failure: Option<(ReleaseId, Error)>,
-    health_failure: Option<Box<NodeFailure>>,
-    /// The baseline of the trial in progress.
-    baseline: Option<ProbeBaseline>,
-    reload_failure: Option<Box<NodeFailure>>,
-    /// The update that has yet to be searched for options that need a restart.
-    change: Option<restart::FileChange>,
 }
 
-/// Runs one update. Acquires `lock` before it changes any file.
+/// Runs one update. Without a `server`, it can only revert to snapshots.
 ///
 /// # Errors
 /// As for [`Update::run`].
 pub fn execute(
     update: &Update<'_>,
-    remote: Option<&mut Remote>,
+    server: Option<ServerContact<'_>>,
     working_copy: &mut WorkingCopy,
-    lock: &mut Option<WorkingCopyLock>,
-    response: &ServerAssignment,
-    older: OlderRevision,
-    state: AgentState,
-) -> Result<RunEnd, Error> {
-    let current = checked_out(working_copy)?;
-    // Without the lock, an update in progress cannot be told from an interrupted one.
-    let is_settled = working_copy.is_at(&commits_of(working_copy, current))?;
-    if lock.is_none() && (!is_settled || state.memory.trial.is_some()) {
-        return Ok(RunEnd::Overtaken);
-    }
-
-    if update.mode.skips_waves && response.assignment.is_stopped {
-        return Err(stopped_error(&working_copy.own_checkout().subcluster));
-    }
-    let assigned = response.assignment.release.id();
-    let mut failures = state.memory.failures.iter().chain(&state.memory.past_failures);
-    let can_retry = failures.any(|failed| failed.release == assigned)
-        || state.memory.interrupted.contains(&assigned);
-    if update.mode.retries_rejected && response.assignment.is_stopped && !can_retry {
-        let subcluster = &working_copy.own_checkout().subcluster;
-        return Err(Error::refused(
-            format!(
-                "cannot retry on this node alone, because the rollout of {subcluster} has stopped"
-            ),
-            [&format!(
-                "to retry it on all nodes, run `eccfg rollout retry --subcluster {subcluster}`"
-            )],
-        ));
-    }
-
-    // The run starts even with invalid commands, so that the error is stored for the node's report.
-    let (commands, invalid) = match NodeCommands::of(update, working_copy) {
-        Ok(commands) => (commands, None),
-        Err(error) => (NodeCommands::default(), Some(error)),
+    lock: &WorkingCopyLock,
+    health: HealthCheck,
+) -> Result<UpdateResult, Error> {
+    let mut state = AgentState::load_for_update(&working_copy.paths.state)?;
+    let live = match state.installed {
+        // The scan follows the fetch, which can repair a damaged repository.
+        Some(installed) if server.is_some() => installed,
+        _ => ScannedDirectory::scan(working_copy, state.installed, state.memory.as_ref())?,
     };
-    let is_trusted = response.is_confirmed || older == OlderRevision::Accepted;
-    let mut execution = Execution {
-        accepts_older: is_trusted && (update.mode.is_automatic || update.mode.allows_older),
-        is_restored: false,
-        is_node: is_node_working_copy(update.context, working_copy)?,
-        stored: state.clone(),
-        directory: env::current_dir().ok(),
-        events: RunEvents::default(),
-        commands: &commands,
+    let subcluster = &working_copy.own_checkout().subcluster;
+    let memory = state.memory.take().unwrap_or_else(|| NodeMemory::new(subcluster, live.tree));
+    let commands = NodeCommands::of(update, working_copy);
+    let no_commands = NodeCommands::default();
+    let mut run = Run {
         update,
-        remote,
+        remote: None,
         working_copy,
         lock,
-        response,
-        current,
+        commands: commands.as_ref().unwrap_or(&no_commands),
         state,
+        memory,
+        live,
+        build: BuildAbility::Impossible,
+        directory: env::current_dir().ok(),
+        events: RunEvents::default(),
     };
-    let mut run = execution.start(is_trusted)?;
-    match invalid {
-        Some(error) => Err(execution.abandon(&run, error)),
-        None => execution.drive(&mut run),
+    if let Some(ServerContact { remote, response, is_trusted }) = server {
+        run.remote = Some(remote);
+        run.accept(response, is_trusted)?;
     }
+    if commands.is_err() {
+        // The assignment is stored with the error, so that the rollout does not wait for this node.
+        record_failure(&mut run.state, commands.as_ref().err());
+        run.store()?;
+        return commands.map(|_| UpdateResult::Postponed);
+    }
+    run.record_health(health);
+    if !update.is_allowed() {
+        return run.store().map(|()| UpdateResult::Postponed);
+    }
+    run.drive()
 }
 
-impl Execution<'_> {
-    /// Starts the state machine, and copies the assignment into the state. An assignment that is older than one
-    /// that the node has seen is accepted only if `is_trusted`: a majority of the servers or the user has confirmed
-    /// it.
-    fn start(&mut self, is_trusted: bool) -> Result<AgentRun, Error> {
-        // The mail server does not read another working copy, so a commit in it leaves nothing to load.
-        if !self.is_node && !self.state.memory.reload_pending {
-            self.state.memory.installed = Some(self.current);
+impl Run<'_> {
+    /// Fetches the assigned release, and records the assignment. It is recorded even if the release cannot be built,
+    /// because it may withdraw the current one.
+    ///
+    /// # Errors
+    /// One for which another server may succeed, such as [`Error::Older`]. Nothing is recorded then.
+    fn accept(&mut self, response: &ServerAssignment, is_trusted: bool) -> Result<(), Error> {
+        let mode = self.update.mode;
+        let assignment = &response.assignment;
+        let subcluster = self.working_copy.own_checkout().subcluster.clone();
+        let is_restored = self.memory.has_seen_later(&subcluster, assignment);
+        if let Some(remote) = self.remote.as_deref().filter(|_| is_restored && !is_trusted) {
+            return Err(Error::Older { server: remote.address().clone(), subcluster });
         }
-        if self.commands.mail_server.is_some() {
-            let memory = &self.state.memory;
-            let is_loaded = memory.installed == Some(self.current) && !memory.reload_pending;
-            loaded::initialize(self.update.context, is_loaded);
-            // Another release brings its own reload.
-            if is_loaded && self.response.assignment.release.id() == self.current {
-                recovery::unload_discarded_edits(self);
+        let allowed = AllowedHistory {
+            ancestors: !response.is_derived && !is_restored,
+            lost: self.update.accepts_lost_history(is_trusted),
+        };
+        let fetched = match self.fetch(assignment, allowed) {
+            Err(error) if error.is_server_specific() => return Err(error),
+            fetched => fetched.and_then(|()| self.files_of(assignment.release)),
+        };
+        let files = AssignedFiles {
+            release: fetched.as_ref().ok().copied(),
+            stable: self.files_of(assignment.stable).ok(),
+        };
+        self.memory.receive(&subcluster, assignment.clone(), files);
+        if !self.events.has_acted && mode.retries_rejected {
+            self.memory.retry_here();
+        }
+        if !self.events.has_acted && !mode.is_automatic {
+            self.memory.stop_waiting();
+        }
+
+        self.events.is_assignment_stale = false;
+        let is_first_trial = mode.strategy == MergeStrategy::Abort && !self.events.has_installed;
+        self.build =
+            if is_first_trial { BuildAbility::Possible } else { BuildAbility::OnlyWithRelease };
+        let repaired = if assignment.is_held { Ok(()) } else { secrets::repair(self) };
+        self.live =
+            ScannedDirectory::scan(self.working_copy, self.state.installed, Some(&self.memory))?;
+        if assignment.is_held {
+            return Ok(());
+        }
+        match fetched.and_then(|_| self.ensure_mergeable()) {
+            Err(error) => self.block(error),
+            // The assigned release may not need the plaintexts of the checked-out one.
+            Ok(()) if self.memory.is_assigned(self.live.tree) => {
+                repaired.unwrap_or_else(|error| self.block(error));
             }
+            Ok(()) => {}
         }
-        let files = CheckedOutFiles::new(self.working_copy, self.current);
-        let memory = &mut self.state.memory;
-        let subcluster = &self.working_copy.own_checkout().subcluster;
-        let request = AgentRequest {
-            has_mail_server: self.commands.mail_server.is_some(),
-            can_restart: self.commands.mail_server.as_ref().is_some_and(MailServer::can_restart),
-            can_restore: self.commands.mail_server.as_ref().is_some_and(MailServer::can_restore),
-            is_confirmed: false,
-            retries: self.update.mode.retries_rejected,
-            is_offline: self.remote.is_none(),
-        };
-        let mut start = |request| {
-            AgentRun::start(memory, &files, subcluster, self.response.assignment.clone(), request)
-        };
-
-        // The first attempt is never confirmed, because only its failure shows that the assignment is older.
-        let mut started = start(request);
-        self.is_restored = started.is_err();
-        if self.is_restored && is_trusted {
-            started = start(AgentRequest { is_confirmed: true, ..request });
-        }
-        let run = started.map_err(|_| {
-            // The error names `global` if the node is ahead there.
-            let only_global =
-                ReleaseId { own: self.current.own, ..self.response.assignment.release.id() };
-            let name = if files.is_newer(self.current, only_global) { GLOBAL } else { subcluster };
-            older_error(self.remote.as_deref(), name)
-        })?;
-
-        // The node has derived this assignment from the heads. No server has issued its counters, so later
-        // assignments must not be compared with them.
-        if self.response.is_derived {
-            memory.seen.clone_from(&self.stored.memory.seen);
-            memory.reverted_at = self.stored.memory.reverted_at;
-        }
-        self.state.has_rollouts = self.response.assignment.kind != AssignmentKind::Newest;
-        let assignment = Assignment { newest: None, ..self.response.assignment.clone() };
-        self.state.assignment = (!self.response.is_derived).then(|| Box::new(assignment));
-        self.state.traffic = TrafficDemand::of(&self.response.assignment);
-        probe::update_guard(self);
-        recovery::record_working_edits(self);
-
-        explain_interrupted_trial(self);
-        if self.stored.memory.trial.is_some() {
-            recovery::undo_first_load(self);
-        }
-        Ok(run)
+        Ok(())
     }
 
-    /// Carries out the actions of `run` until it is done. The lock is taken late, so an idle pull blocks no command.
-    fn drive(&mut self, run: &mut AgentRun) -> Result<RunEnd, Error> {
-        self.switch_without_change()?;
-        if let Some(end) = secrets::repair_secrets(self)? {
-            return Ok(end);
+    /// Fetches the assigned release with its secrets, unless the node will not install it.
+    fn fetch(&mut self, assignment: &Assignment, allowed: AllowedHistory) -> Result<(), Error> {
+        let release = assignment.release.id();
+        let commits = commits_of(self.working_copy, release);
+        let is_still_rejected = self.memory.assignment() == assignment
+            && self.memory.assigned_tree().is_some_and(|tree| self.memory.is_rejected(tree))
+            && !self.update.mode.retries_rejected;
+        let Some(remote) = self.remote.as_deref_mut() else { return Ok(()) };
+        if assignment.is_held || is_still_rejected || self.working_copy.is_at(&commits)? {
+            return Ok(());
         }
+        fetch_release(self.update, remote, self.working_copy, release, allowed)?;
+        secrets::fetch_for(self, &commits)
+    }
 
-        // The state machine needs the files of the assigned release in advance, to tell whether it repeats an
-        // interrupted change or restores options that need a restart.
-        let assigned = self.response.assignment.release.id();
-        let memory = &self.state.memory;
-        if (memory.is_undoing || !memory.interrupted.is_empty()) && assigned != self.current {
-            if let Some(end) = self.ensure_locked().map_err(|error| self.abandon(run, error))? {
-                return Ok(end);
-            }
-            if let Err(error) = self.fetch_commits(assigned) {
-                tracing::debug!("cannot fetch the assigned release yet: {error}");
-            }
-        }
-
-        loop {
-            if let Some(end) = self.step(run)? {
-                return Ok(end);
+    fn files_of(&self, release: Release) -> Result<Id, Error> {
+        match self.memory.known_trees().find(|tree| tree.release == release) {
+            Some(tree) => Ok(tree.files),
+            None => {
+                let commits = commits_of(self.working_copy, release.id());
+                Ok(committed_files_id(self.working_copy, &commits)?)
             }
         }
     }
 
-    /// Gets the next action from `run`, carries it out, and records its result. Returns `None` if the run continues.
-    fn step(&mut self, run: &mut AgentRun) -> Result<Option<RunEnd>, Error> {
-        let before = self.state.memory.clone();
-        let previous = self.current;
-        let files = CheckedOutFiles::new(self.working_copy, self.current);
-        let action = run.next(&mut self.state.memory, &files);
-        if needs_lock(self, action) {
-            match self.ensure_locked() {
-                Ok(None) => {}
-                Ok(Some(end)) => return Ok(Some(end)),
+    /// Fails if local edits keep the node from its assigned release. That is known before anything is loaded, so that
+    /// a pull with a conflict changes nothing.
+    fn ensure_mergeable(&self) -> Result<(), Error> {
+        let release = self.memory.assignment().release.id();
+        let is_pending =
+            !self.memory.is_assigned(self.memory.current()) || self.memory.loaded().is_none();
+        let is_due = is_pending || self.memory.is_withdrawn(self.live.tree);
+        if !is_due
+            || self.live.edits.is_none()
+            || self.memory.has_rejected_assignment(self.has_mail_server())
+        {
+            return Ok(());
+        }
+        ensure_updatable(self.update, self.working_copy)?;
+        if self.update.mode.strategy != MergeStrategy::Abort || self.live.checked_out == release {
+            return Ok(());
+        }
+        let plan = self
+            .working_copy
+            .plan(&commits_of(self.working_copy, release), MergeStrategy::Abort)?;
+        if plan.conflicts.is_empty() {
+            return Ok(());
+        }
+        let is_in_wave = self.memory.assignment().is_in_wave;
+        Err(conflict_error(
+            self.update.context,
+            self.working_copy,
+            release,
+            &plan.conflicts,
+            is_in_wave,
+        ))
+    }
+
+    /// Records why the node cannot build the assigned release. It can still revert to snapshots.
+    fn block(&mut self, error: Error) {
+        self.build = BuildAbility::Impossible;
+        self.events.obstacle.get_or_insert(error);
+    }
+
+    fn record_health(&mut self, check: HealthCheck) {
+        let boot = moment::boot();
+        if self.state.boot != boot {
+            self.state.boot = boot;
+            self.memory.record_boot();
+        }
+        if !self.has_mail_server() {
+            return;
+        }
+        loaded::initialize(self.update.context, self.memory.loaded().is_some());
+        let was_unhealthy = self.memory.health() == NodeHealth::Unhealthy;
+        self.memory.record_health(!matches!(check, HealthCheck::Failed(_)), moment::since_boot());
+        let is_unhealthy = self.memory.health() == NodeHealth::Unhealthy;
+        let failure = match check {
+            HealthCheck::Failed(failure) if is_unhealthy => failure,
+            HealthCheck::ProbeFailed(failure) => failure,
+            _ => return,
+        };
+        if self.memory.is_watching() && self.update.is_allowed() {
+            self.memory.reject_current();
+            self.note_rejection(self.memory.current(), *failure);
+        } else if is_unhealthy && !was_unhealthy {
+            self.update.context.emit(AgentEvent::Unhealthy(&failure));
+        }
+    }
+
+    /// Carries out the actions that the memory chooses, until none is left.
+    fn drive(mut self) -> Result<UpdateResult, Error> {
+        for _ in 0..MAX_ACTIONS {
+            let action = self.memory.next(&self.facts(), moment::since_boot());
+            let result = match action {
+                NodeAction::Nothing => break,
+                NodeAction::Wait => return self.conclude(UpdateResult::Waiting),
+                NodeAction::Try(tree)
+                    if self.events.is_assignment_stale && !self.memory.has_snapshot(tree) =>
+                {
+                    self.poll_again();
+                    Ok(())
+                }
+                NodeAction::Try(tree) => self.try_tree(tree),
+                NodeAction::Place(tree) => self.place(tree),
+                NodeAction::CheckOut => self.check_out_without_load(),
+            };
+            match result {
+                Ok(()) => {}
+                // The next command recovers as it does after a crash.
+                Err(error) if self.working_copy.paths.is_updating() => return Err(error),
+                Err(error) if self.build != BuildAbility::Impossible => self.block(error),
+                Err(error @ Error::FailingEdits(_)) if self.memory.has_failed_round() => {
+                    self.block(error)
+                }
                 Err(error) => {
-                    // The action never starts, so a trial that `next` has noted must not be stored.
-                    self.state.memory = before;
-                    return Err(self.abandon(run, error));
+                    self.events.obstacle = Some(error);
+                    break;
                 }
             }
         }
-        if let AgentAction::Done(outcome) = action {
-            return self.conclude(outcome).map(Some);
-        }
+        self.conclude(UpdateResult::UpToDate)
+    }
 
-        let result = match self.perform(action, &before) {
-            Ok(Some(result)) => result,
-            // The action was called off, so the next step decides again.
-            Ok(None) => return Ok(None),
-            // A revert that has failed without effect does not end the run, which may find another way back.
-            Err(error)
-                if before.is_recovering && self.is_intact_after(action, previous, &error) =>
-            {
-                self.events.obstacle.get_or_insert(error);
-                ActionResult::Blocked
-            }
-            Err(error) => return self.fail(run, action, before, previous, error).map(Some),
+    /// Gets the assignment again, so that the node does not load a release that was stopped during a trial.
+    fn poll_again(&mut self) {
+        self.events.is_assignment_stale = false;
+        self.build = BuildAbility::Impossible;
+        let mut poll = || {
+            self.store()?;
+            let Some(remote) = self.remote.as_deref_mut() else { return Ok(()) };
+            let heads = newest_heads(self.update.context, remote, self.working_copy, false)?;
+            let response =
+                ServerAssignment::new(self.update.context, remote, self.working_copy, &heads)?;
+            self.accept(&response, false)
         };
-        let files = CheckedOutFiles::new(self.working_copy, self.current);
-        run.finish(&mut self.state.memory, &before, &files, action, result);
-        recovery::update_health_monitoring(self);
-
-        let failed = newly_failed(&self.state.memory, &before);
-        if action == AgentAction::CheckHealth {
-            self.explain_failed_health_check(failed, before.health);
-        }
-        if failed.is_some() {
-            // A health check runs without the lock, so another eccfg may have caused its failure.
-            if let Some(end) = self.ensure_locked().map_err(|error| self.abandon(run, error))? {
-                return Ok(Some(end));
-            }
-            self.report_failure();
-        }
-        Ok(None)
-    }
-
-    /// Whether a change of the files without a trial has failed before it had any effect.
-    fn is_intact_after(&self, action: AgentAction, previous: ReleaseId, error: &Error) -> bool {
-        matches!(action, AgentAction::Install { is_trial: false, .. } | AgentAction::Force(_))
-            && !matches!(error, Error::Older { .. })
-            && !self.working_copy.paths.is_updating()
-            && checked_out(self.working_copy).is_ok_and(|current| current == previous)
-    }
-
-    /// Takes the lock, unless it is held. Returns the end of the run if that cannot continue.
-    fn ensure_locked(&mut self) -> Result<Option<RunEnd>, Error> {
-        if self.lock.is_some() {
-            return Ok(None);
-        }
-        *self.lock = self.update.lock(self.working_copy)?;
-        if self.lock.is_none() {
-            return Ok(Some(RunEnd::Finished(UpdateResult::Postponed)));
-        }
-
-        // All decisions so far were made without the lock, and are void if another eccfg has acted since.
-        let found = AgentState::load(&self.working_copy.paths.state);
-        let is_unchanged = is_same_for_updates(&found, &self.stored)
-            && checked_out(self.working_copy)? == self.current;
-        Ok((!is_unchanged).then_some(RunEnd::Overtaken))
-    }
-
-    /// Writes the state to disk, if it has changed or the last write has failed.
-    fn store(&mut self) -> Result<StoreOutcome, Error> {
-        drop_unused_causes(&mut self.state);
-        if self.state == self.stored && self.stored.write_error.is_none() {
-            return Ok(StoreOutcome::Stored);
-        }
-
-        let state = &self.state;
-        let stored = &self.stored;
-        let mut is_stored = false;
-        let written = AgentState::update(&self.working_copy.paths.state, |record| {
-            is_stored = self.lock.is_some() || is_same_for_updates(record, stored);
-            if is_stored {
-                record.adopt_update(state, stored);
-            }
-        });
-        self.state.write_error = written.as_ref().err().map(Error::to_string);
-        self.stored = self.state.clone();
-        written?;
-        Ok(if is_stored { StoreOutcome::Stored } else { StoreOutcome::Overtaken })
-    }
-
-    /// Ends the run after `action` has returned `error`, and always returns an error. `before` and `previous` are
-    /// the memory and the checked-out release from before the action.
-    fn fail(
-        &mut self,
-        run: &mut AgentRun,
-        action: AgentAction,
-        before: AgentMemory,
-        previous: ReleaseId,
-        error: Error,
-    ) -> Result<RunEnd, Error> {
-        // The next command recovers as it does after a crash.
-        if self.working_copy.paths.is_updating() {
-            return Err(error);
-        }
-        let current = checked_out(self.working_copy)?;
-        self.current = current;
-
-        // Nothing is stored, because the assignment may come from a server that is out of date.
-        if matches!(error, Error::Older { .. }) && !self.events.has_acted {
-            return Err(error);
-        }
-        if error.is_server_specific() {
-            // Another server may succeed, so the node is not blocked.
-            self.state.memory = before;
-            record_failure(&mut self.state, Some(&error));
-            return self.store().and(Err(error));
-        }
-
-        // Ends the action, or the next run would take its trial for an interrupted one.
-        if !matches!(action, AgentAction::Reload { .. } | AgentAction::TryWithoutEdits) {
-            let files = CheckedOutFiles::new(self.working_copy, current);
-            run.finish(&mut self.state.memory, &before, &files, action, ActionResult::Blocked);
-        }
-        // Files with conflict markers are checked and loaded once they are resolved.
-        self.state.memory.reload_pending |= current != previous && self.update.reloads();
-        Err(self.abandon(run, error))
-    }
-
-    /// Ends the run as blocked by `error`. Stores the error for the node's report, and returns it.
-    fn abandon(&mut self, run: &AgentRun, error: Error) -> Error {
-        run.abandon(&mut self.state.memory, &CheckedOutFiles::new(self.working_copy, self.current));
-        record_failure(&mut self.state, Some(&error));
-        if let Err(error) = self.store() {
-            tracing::debug!("{error}");
-        }
-        self.record_restart_needed(RestartWarning::Show);
-        error
-    }
-
-    /// If the last health check has failed, records it as the cause for `failed`, the release that the state
-    /// machine blames. If none is blamed, warns when a mail server that was healthy `before` no longer is.
-    fn explain_failed_health_check(&mut self, failed: Option<ReleaseId>, before: NodeHealth) {
-        let Some(failure) = self.events.health_failure.clone() else { return };
-        match failed {
-            Some(release) => {
-                self.note_failure(release, &reject(*failure));
-                self.events.health_failure = None;
-            }
-            None if before == NodeHealth::Healthy => {
-                self.update.context.emit(AgentEvent::Unhealthy(&failure));
-            }
-            None => {}
+        if let Err(error) = poll() {
+            self.block(error);
         }
     }
 
-    /// Keeps the cause of a failure for the reports and for later pulls.
-    fn note_failure(&mut self, release: ReleaseId, cause: &TreeRejection) {
-        // The run ends with the last failure, which must not hide the one that led to it.
-        if let Some(earlier) = self.events.failed.filter(|earlier| *earlier != release) {
-            self.update
-                .context
-                .emit(AgentEvent::FailedEarlier(&self.rejection(earlier, FailedIn::ThisRun)));
+    fn facts(&self) -> NodeFacts {
+        let mail_server = self.commands.mail_server.as_ref();
+        let release = self.memory.assignment().release.id();
+        let commits = commits_of(self.working_copy, release);
+        let assigned_files = self.memory.assigned_tree().map(|tree| tree.files);
+        // If the commits cannot be read, they cannot be built either.
+        let is_templates =
+            self.state.template_files.is_some_and(|files| Some(files) == assigned_files)
+                || self.working_copy.is_untouched_templates(&commits).unwrap_or(false);
+        NodeFacts {
+            live: self.live.tree,
+            is_checked_out: self.live.checked_out == release && !self.working_copy.is_moving(),
+            build: self.build,
+            is_templates,
+            control: match mail_server {
+                None => MailServerControl::None,
+                Some(server) if server.can_restart() => MailServerControl::Restart,
+                Some(_) => MailServerControl::Reload,
+            },
+            can_restore: mail_server.is_some_and(MailServer::can_restore),
         }
-        let cause = &recovery::with_suspects(self, cause);
-        let failure = UpdateRejection::new(cause, self.incoming(release)).failure;
-        self.events.failed = Some(release);
-        self.events.cause = Some(cause.clone());
-        let cause = TreeRejection { failure: Some(Box::new(failure.truncated())), ..cause.clone() };
-        self.state.causes.retain(|(failed, _)| *failed != release);
-        self.state.causes.push((release, cause));
+    }
+
+    fn has_mail_server(&self) -> bool {
+        self.commands.mail_server.is_some()
+    }
+
+    /// Writes the state to disk, if it has changed.
+    fn store(&mut self) -> Result<(), Error> {
+        let memory = &self.memory;
+        self.state.causes.retain(|(tree, _)| memory.is_rejected(*tree));
+        AgentState::update(&self.working_copy.paths.state, |record| {
+            record.adopt_update(&self.state, memory)
+        })
+    }
+
+    /// Keeps the cause of a rejection for the reports and for later pulls.
+    fn note_rejection(&mut self, tree: NodeTree, mut failure: NodeFailure) {
+        failure.revisions = self.incoming(tree).newest();
+        self.state.causes.retain(|(other, _)| !other.is_same(tree));
+        self.state.causes.push((tree, failure.clone().truncated()));
         record_failure(&mut self.state, None);
-    }
+        if self.events.rejected.is_some() {
+            self.events.load_failure = Some(Box::new(failure));
+            return;
+        }
+        self.events.rejected = Some((tree, failure));
 
-    /// Reports a failure before the revert, because it stops the rollout. Does not wait long for a server, and not at
-    /// all in a run without one.
-    fn report_failure(&mut self) {
-        if self.state.has_rollouts
+        // Reported before the revert, because it can stop the rollout. That does not wait long for a server, and not
+        // at all in a run without one.
+        let is_candidate = tree.release != self.memory.assignment().stable;
+        if is_candidate
             && self.remote.is_some()
             && let Err(error) =
-                self.store().and_then(|_| report_status(self.update.context, self.working_copy))
+                self.store().and_then(|()| report_status(self.update.context, self.working_copy))
         {
             tracing::debug!("cannot report the failure: {error}");
         }
     }
-
-    /// The revisions that `release` adds to what the node runs without it.
-    fn incoming(&self, release: ReleaseId) -> Vec<IncomingRevisions> {
-        let assignment = &self.response.assignment;
-        let others =
-            [Some(self.current), Some(assignment.stable.id()), self.state.memory.last_stable];
-        let before = others.into_iter().flatten().find(|other| *other != release);
-        IncomingRevisions::between(
-            self.working_copy,
-            before.unwrap_or(release),
-            release,
-            assignment.kind,
-        )
-    }
-
-    /// The error for a failed release. For a failure in an earlier run, only the stored, shortened output is left.
-    fn rejection(&self, release: ReleaseId, failed_in: FailedIn) -> Error {
-        let is_repeat = failed_in == FailedIn::EarlierRun;
-        let unknown = reject(NodeFailure::default());
-        let cause = self.events.cause.as_ref().filter(|_| !is_repeat).or(self.state.cause(release));
-        let mut rejection = UpdateRejection::new(cause.unwrap_or(&unknown), self.incoming(release));
-        rejection.is_reverted = self.current != release;
-        Error::Rejected { rejection: Box::new(rejection), is_repeat }
-    }
-
-    /// Shows which revisions are checked out, unless a release has failed in this run.
-    fn show_revisions(&mut self) {
-        self.events.has_shown_revisions = self.events.failed.is_none();
-        if self.events.has_shown_revisions {
-            let heads = self.response.heads_at(self.working_copy, self.current);
-            self.update.context.emit(AgentEvent::AtRevisions(&heads));
-        }
-    }
-
-    /// Records whether the last change of the files needs a restart. Delayed, so that it does not delay the reload.
-    fn record_restart_needed(&mut self, warning: RestartWarning) {
-        if let Some(change) = self.events.change.take() {
-            restart::record(self.update.context, self.working_copy, &change, warning);
-        }
-    }
-}
-
-/// Whether the working copy must be locked before `action` is carried out.
-fn needs_lock(run: &Execution<'_>, action: AgentAction) -> bool {
-    match action {
-        AgentAction::CheckHealth => false,
-        // Without the lock, two processes could run the hook for the same paths.
-        AgentAction::Done(_) => !run.state.hook_paths.is_empty(),
-        _ => true,
-    }
-}
-
-/// Drops the causes of the failures that the memory no longer lists.
-fn drop_unused_causes(state: &mut AgentState) {
-    let AgentState { memory, causes, .. } = state;
-    let failures = || memory.failures.iter().chain(&memory.past_failures);
-    causes.retain(|(release, _)| {
-        failures().any(|failed| failed.release == *release)
-            || memory.failed_changes.iter().any(|change| change.after == *release)
-    });
-}
-
-/// Supplies the cause if [`AgentRun::start`] has just failed a release whose trial was interrupted again. No command
-/// has failed then, so the report would have none.
-fn explain_interrupted_trial(run: &mut Execution<'_>) {
-    if let Some(release) = run.stored.memory.trial
-        && run.state.memory.failures.last().is_some_and(|failed| failed.release == release)
-    {
-        let reason =
-            "the update was interrupted twice, for example by a crash or a reboot".to_owned();
-        run.note_failure(
-            release,
-            &TreeRejection { by: RejectedBy::MailServer, reason, failure: None },
-        );
-    }
-}
-
-/// The release that the last action has added to the failures.
-fn newly_failed(memory: &AgentMemory, before: &AgentMemory) -> Option<ReleaseId> {
-    let last = memory.failures.last()?;
-    if before.failures.contains(last) { None } else { Some(last.release) }
-}
-
-/// The error for a revision or an assignment that is older than the node's.
-fn older_error(remote: Option<&Remote>, subcluster: &str) -> Error {
-    remote.map_or_else(needs_server, |remote| Error::Older {
-        server: remote.address().clone(),
-        subcluster: subcluster.to_owned(),
-    })
-}
-
-/// The error for `pull --now` during a stop.
-fn stopped_error(subcluster: &str) -> Error {
-    Error::refused(
-        Message::new(format!(
-            "cannot pull the latest revision, because the rollout of {subcluster} has stopped"
-        ))
-        .note("the mail server would load the stopped files at its next reload or restart"),
-        [
-            &format!("to edit them in another directory, run `eccfg checkout {subcluster}`"),
-            &format!("to see why it stopped, run `eccfg rollout status --subcluster {subcluster}`"),
-        ],
-    )
-}
-
-fn needs_server() -> Error {
-    Error::refused(
-        Message::new("cannot revert without a server").note("the next pull tries again"),
-        [],
-    )
-}
-
-/// Whether two states lead an update to the same decisions. Ignores the other fields, because a report that has
-/// merely stored a scan must not make a run start over.
-fn is_same_for_updates(one: &AgentState, other: &AgentState) -> bool {
-    one.memory == other.memory && one.hook_paths == other.hook_paths
 }

@@ -1,135 +1,238 @@
-//! The steps before and after a trial, in which the mail server must load new files and then be healthy.
-//!
-//! If the new files change an option that a reload does not apply, the trial may restart the mail server. A revert
-//! then needs a restart too, which is stored as a [`PendingRestart`] before the trial begins.
+//! Carries out a trial: installs a tree, has the mail server load it, and tests the result.
 
-use ecconfigd_api::ReleaseId;
-use ecconfigd_worktree::{RejectedBy, UpdateOutcome, UpdatedFiles};
+use std::time::Duration;
 
-use super::{Execution, probe, reserve};
-use crate::mail_server::confirm::{LoadMethod, MailServerTrial};
-use crate::mail_server::restart::{self, PendingRestart};
+use ecconfigd_api::{FailureStage, NodeFailure, NodeHealth};
+use ecconfigd_fleet::node::{NodeTree, StartedTrial, TreeEdits, TrialOutcome};
+use ecconfigd_fleet::probe::ProbeBaseline;
+use ecconfigd_worktree::edit_ids;
+
+use super::Run;
+use super::live::ScannedDirectory;
+use crate::assignment::checked_out;
+use crate::mail_server::confirm::{LoadMethod, MailServer};
+use crate::mail_server::reload;
+use crate::node::moment;
+use crate::probe::{follow_installed_listeners, own_rules, status, take_baseline};
+use crate::report::record_failure;
 use crate::{AgentEvent, Error};
 
-/// The fields that `AgentAction::Install` and `AgentAction::Adopt` share.
-#[derive(Clone, Copy)]
-pub(super) struct TrialOptions {
-    pub(super) is_trial: bool,
-    pub(super) may_restart: bool,
+/// A trial that has not passed.
+struct TrialFailure {
+    outcome: TrialOutcome,
+    cause: Box<NodeFailure>,
 }
 
-/// What has become of the files that a trial was prepared for.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum TrialEnd {
-    /// The mail server got them, and they are still checked out.
-    Kept,
-    /// The mail server got them, but the previous files are back.
-    Reverted,
-    NotRun,
-}
-
-impl TrialEnd {
-    pub(super) fn of(outcome: &Result<UpdateOutcome, Error>) -> Self {
-        match outcome {
-            Ok(UpdateOutcome::Updated(updated)) if was_validated(updated) => Self::Kept,
-            Ok(UpdateOutcome::Rejected { cause, .. }) if cause.by == RejectedBy::MailServer => {
-                Self::Reverted
-            }
-            _ => Self::NotRun,
+impl Run<'_> {
+    /// Carries out `NodeAction::Try`.
+    pub(super) fn try_tree(&mut self, tree: NodeTree) -> Result<(), Error> {
+        let commands = self.commands;
+        let Some(mail_server) = &commands.mail_server else { return Ok(()) };
+        let mut baseline = None;
+        if !self.memory.has_snapshot(tree) {
+            self.secure_way_back()?;
+            baseline = self.probe_baseline(tree)?;
         }
-    }
-}
+        let before = self.memory.clone();
+        let was_rejected = before.is_rejected(tree);
+        // Without a snapshot, the node cannot take edits out to see whether the release works alone.
+        let has_new_edits = tree.edits.is_some()
+            && tree.edits != before.current().edits
+            && before.snapshots().next().is_some();
+        let trial = self.memory.begin_trial(tree);
+        record_failure(&mut self.state, None);
+        let Some(installation) = self.install(tree, before)? else { return Ok(()) };
+        let tracked_edits =
+            if tree.is_modified() { edit_ids(self.working_copy)?.tracked } else { None };
 
-/// A trial that is about to start.
-pub(super) struct PreparedTrial<'a> {
-    pub(super) trial: MailServerTrial<'a>,
-    /// The pending restart from before the trial, if the trial restarts the mail server.
-    replaced: Option<PendingRestart>,
-}
+        let restarts = installation.needs_restart && self.memory.assignment().may_restart;
+        let result = self.load(mail_server, trial, restarts, baseline.as_ref());
+        let outcome = result.as_ref().err().map_or(TrialOutcome::Passed, |failure| failure.outcome);
+        self.memory.end_trial(trial, outcome, &self.facts(), moment::since_boot());
+        self.events.is_assignment_stale = true;
+        self.state.probe_guard = baseline.filter(|_| result.is_ok()).map(|mut baseline| {
+            follow_installed_listeners(self.update.context, &mut baseline);
+            Box::new(baseline)
+        });
 
-/// Stores the state before the mail server gets new files, so that the next run notices a crash. Returns the trial
-/// to run, or `None` if `options` ask for none or the node has no mail server.
-pub(super) fn prepare<'a>(
-    run: &mut Execution<'a>,
-    release: ReleaseId,
-    options: TrialOptions,
-    change: &restart::FileChange,
-) -> Result<Option<PreparedTrial<'a>>, Error> {
-    let context = run.update.context;
-    let commands = run.commands;
-    let Some(mail_server) = &commands.mail_server else { return Ok(None) };
-    let TrialOptions { is_trial, may_restart } = options;
-
-    // The SMTP probe records what works before the change. It runs before the state is stored, or a crash during
-    // the probe would count as an interrupted trial.
-    if is_trial && run.events.baseline.is_none() {
-        run.events.baseline = probe::baseline(run, release)?;
-    }
-    let restart_on_revert = if is_trial && may_restart && mail_server.can_restart() {
-        restart::needed_after_revert(context, run.working_copy, change)?
-    } else {
-        None
-    };
-    run.state.memory.may_have_restarted |= restart_on_revert.is_some();
-    if let Err(error) = run.store() {
-        // A revert must go ahead even if the bad release has filled the disk.
-        let is_revert = !is_trial && run.state.memory.is_recovering;
-        if !is_revert {
-            return Err(error);
-        }
-        tracing::debug!("{error}");
-    }
-
-    if !is_trial {
-        if let Some(failure) = run.events.health_failure.take()
-            && run.events.failed.is_none()
+        // Untracked files may differ by now, because a reload or the hook can generate them.
+        let edits = edit_ids(self.working_copy)?;
+        let is_untouched = edits.tracked == tracked_edits;
+        let mut tree = tree;
+        // The release has taken over the edits, or `--theirs` has dropped them.
+        if trial.is_new
+            && result.is_ok()
+            && is_untouched
+            && tree.is_modified()
+            && edits.tracked.is_none()
         {
-            context.emit(AgentEvent::UnhealthyBeforeUpdate(&failure));
+            tree.edits = edits.all.map(|id| TreeEdits { id, are_tracked: false });
+            self.memory.record_placed(tree);
         }
-        return Ok(None);
+        if !tree.is_earlier_configuration() {
+            let checked_out = checked_out(self.working_copy)?;
+            self.state.installed = Some(if is_untouched {
+                ScannedDirectory { checked_out, edits: edits.all, tree }
+            } else {
+                ScannedDirectory {
+                    checked_out,
+                    edits: None,
+                    tree: NodeTree { edits: None, ..tree },
+                }
+            });
+        }
+        self.live = ScannedDirectory::with_edits(
+            self.working_copy,
+            edits,
+            self.state.installed,
+            Some(&self.memory),
+        )?;
+
+        match result {
+            Ok(()) => {
+                self.show_installation(&installation, tree);
+                self.events.load_failure = None;
+                if trial.is_new
+                    && is_untouched
+                    && let Err(error) = self.take_snapshot()
+                {
+                    self.update.context.emit(AgentEvent::NoSnapshot(&error));
+                }
+            }
+            Err(failure) if was_rejected || !self.memory.is_rejected(tree) => {
+                if self.memory.awaits_start() {
+                    self.show_installation(&installation, tree);
+                }
+                self.events.load_failure = Some(failure.cause);
+            }
+            Err(failure) if trial.is_new && has_new_edits => {
+                self.update.context.emit(AgentEvent::EditsFailed(&failure.cause));
+            }
+            Err(failure) => self.note_rejection(tree, *failure.cause),
+        }
+        self.settle_removed_edits(installation, tree)
     }
 
-    let trial = MailServerTrial {
-        mail_server,
-        method: LoadMethod::restart_if(restart_on_revert.is_some()),
-        time_limit: run.time_limit(),
-        baseline: run.events.baseline.clone(),
-        tolerates_full_disk: reserve::is_full_disk_unrelated(run, release),
-    };
-    // Stored first, so that the revert after a crash restarts the mail server too.
-    let replaced = if trial.method == LoadMethod::Restart {
-        restart::replace(&run.working_copy.paths, restart_on_revert)?
-    } else {
-        None
-    };
-    Ok(Some(PreparedTrial { trial, replaced }))
-}
-
-/// Settles the pending restart that [`prepare`] has stored for a revert: it stays only if the files were reverted.
-/// Returns whether the mail server was restarted with the files that are now checked out.
-pub(super) fn finish(
-    run: &Execution<'_>,
-    prepared: Option<PreparedTrial<'_>>,
-    end: TrialEnd,
-) -> bool {
-    let Some(prepared) = prepared else { return false };
-    if prepared.trial.method != LoadMethod::Restart {
-        return false;
+    /// Makes sure that the current tree has a stored snapshot before an update replaces it. The disk may have been
+    /// full after its trial, and an update uses up a snapshot that is live.
+    fn secure_way_back(&mut self) -> Result<(), Error> {
+        let current = self.memory.current();
+        if self.memory.has_snapshot(current) {
+            return self.copy_unless_stored();
+        }
+        let is_intact = self.memory.loaded().is_some() && self.live.tree.is_same(current);
+        if is_intact
+            && !self.memory.is_withdrawn(current)
+            && let Err(error) = self.take_snapshot()
+        {
+            self.update.context.emit(AgentEvent::NoSnapshot(&error));
+        }
+        Ok(())
     }
 
-    let paths = &run.working_copy.paths;
-    let recorded = match end {
-        TrialEnd::Kept => restart::clear(paths),
-        TrialEnd::Reverted => restart::renew(paths),
-        TrialEnd::NotRun => restart::replace(paths, prepared.replaced).map(drop),
-    };
-    if let Err(error) = recorded {
-        tracing::debug!("cannot record the restart: {error}");
-    }
-    end == TrialEnd::Kept
-}
+    /// Has the mail server load the live directory, runs the hook, and tests the result.
+    fn load(
+        &mut self,
+        mail_server: &MailServer<'_>,
+        trial: StartedTrial,
+        restarts: bool,
+        baseline: Option<&ProbeBaseline>,
+    ) -> Result<(), TrialFailure> {
+        let time_limit = self.time_limit();
+        let examine = |cause: Box<NodeFailure>| {
+            let outcome = match cause.stage {
+                FailureStage::Health => TrialOutcome::Unhealthy,
+                _ if mail_server.check_health().is_ok() => TrialOutcome::Failed,
+                FailureStage::Reload => TrialOutcome::Down,
+                _ => TrialOutcome::Unhealthy,
+            };
+            TrialFailure { outcome, cause }
+        };
+        if self.memory.current().is_earlier_configuration() {
+            return mail_server.restore(time_limit).map_err(examine);
+        }
 
-/// Validators run only if files change and have no conflict markers.
-fn was_validated(updated: &UpdatedFiles) -> bool {
-    !updated.files.is_empty() && updated.conflicts.is_empty()
+        let mut attempt = |method| {
+            let mut loaded = mail_server.load(method, time_limit);
+            // The load may fail on a file that the hook has installed for the rejected tree.
+            if loaded.is_err()
+                && !trial.is_new
+                && !self.state.hook_paths.is_empty()
+                && self.run_hook().is_ok()
+            {
+                loaded = mail_server.load(method, time_limit);
+            }
+            loaded?;
+            if method == LoadMethod::Restart {
+                self.state.restart = None;
+            }
+            // The health may depend on the hook, and the hook on a mail server that has finished starting.
+            let has_hook_failed = self.run_hook().is_err();
+            mail_server.verify(method, time_limit, baseline)?;
+            // A snapshot has worked with the hook before, so a failure only leaves its paths queued.
+            if has_hook_failed && trial.is_new { self.run_hook() } else { Ok(()) }
+        };
+        let method = LoadMethod::restart_if(restarts && mail_server.can_restart());
+        let result = attempt(method).map_err(examine);
+        if method == LoadMethod::Reload
+            && mail_server.can_restart()
+            && result.as_ref().is_err_and(|failure| trial.calls_for_restart(failure.outcome))
+        {
+            return attempt(LoadMethod::Restart).map_err(examine);
+        }
+        result
+    }
+
+    /// Passes the queued paths to `ECCFG_HOOK`. After a failure, they stay queued.
+    pub(super) fn run_hook(&mut self) -> Result<(), Box<NodeFailure>> {
+        if let Some(line) =
+            self.commands.hook.as_ref().filter(|_| !self.state.hook_paths.is_empty())
+        {
+            reload::run_hook(self.update.context, line, &self.state.hook_paths)?;
+        }
+        self.state.hook_paths.clear();
+        Ok(())
+    }
+
+    /// The checks of the SMTP probe that `tree` has to keep passing. `None` without a `probe` stanza.
+    fn probe_baseline(&self, tree: NodeTree) -> Result<Option<ProbeBaseline>, Error> {
+        let context = self.update.context;
+        let Some(rules) = own_rules(context, self.memory.assignment())? else { return Ok(None) };
+        let current = self.memory.current();
+        let is_leaving = self.memory.is_withdrawn(current);
+        // A stopped candidate must not set the standard for the stable release.
+        let is_return = is_leaving && tree.release == self.memory.assignment().stable;
+        if is_return || self.memory.health() != NodeHealth::Healthy {
+            return Ok(None);
+        }
+        // A mail server that was started with the tree already runs it, so only earlier results say what worked.
+        if current.files == tree.files
+            && self.memory.loaded().is_none()
+            && let Some(earlier) =
+                status::earlier_baseline(context, self.working_copy, &rules, tree.release.id())
+        {
+            return Ok(Some(earlier));
+        }
+
+        // An undo may close any port. On a new node, only a person knows whether the ports of a distribution's default
+        // configuration are receiving mail.
+        let is_new_node = self.memory.snapshots().next().is_none();
+        let may_hide = is_leaving || (is_new_node && self.update.mode.retries_rejected);
+        let before = if current.is_earlier_configuration() { tree } else { current };
+        take_baseline(
+            context,
+            self.working_copy,
+            &rules,
+            before.release.id(),
+            tree.release.id(),
+            may_hide,
+        )
+        .map(Some)
+    }
+
+    /// How long the mail server has to become healthy.
+    pub(super) fn time_limit(&self) -> Duration {
+        let settings = self.memory.assignment().settings.as_ref();
+        Duration::from_secs(settings.map_or(0, |settings| settings.confirm).into())
+    }
 }

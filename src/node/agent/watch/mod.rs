@@ -30,7 +30,7 @@ use super::drift::expire_scan;
 use super::heads::poll_heads;
 use super::monitor::{self, Finding};
 use super::probe::status;
-use super::pull::pull;
+use super::pull::{WAITING_INTERVAL, pull};
 use super::report::{announce_watch, report_disk_error};
 use super::update::{OlderRevision, Update, UpdateMode, UpdateResult, working_copy_to_update};
 use crate::mail_server::traffic;
@@ -41,17 +41,15 @@ use crate::{AgentEvent, AgentHost, Context, Error, Login, lock};
 const MAX_WAIT: Duration = Duration::from_secs(290);
 /// Servers take whole seconds, and 0 is not a long poll.
 const MIN_WAIT: Duration = Duration::from_secs(1);
-/// The long-poll timeout while the node runs an unproven release. The health check runs after each poll.
+/// The long-poll timeout while the node watches a release, or looks for one that works.
 const WATCHED_WAIT: Duration = Duration::from_secs(20);
 /// The long-poll timeout on an impaired server.
 const IMPAIRED_WAIT: Duration = Duration::from_secs(20);
-/// The time between health checks.
-const HEALTH_INTERVAL: Duration = Duration::from_secs(20);
-/// The same while the node runs an unproven release.
-const UNPROVEN_HEALTH_INTERVAL: Duration = Duration::from_secs(5);
+/// How often to test whether a health check is due.
+const HEALTH_TICK: Duration = Duration::from_millis(500);
 /// The delay before retrying a postponed or failed update.
 const UPDATE_RETRY: Duration = Duration::from_secs(60);
-/// The delay while the node waits for its mail server to start, or for a repair of its `environment` file.
+/// The delay while the node waits for a repair of its `environment` file.
 const QUICK_RETRY: Duration = Duration::from_secs(5);
 /// How many updates use the same open repositories. They keep deleted packs open, and their caches grow.
 const UPDATES_PER_OPENING: u32 = 16;
@@ -68,7 +66,7 @@ const MODE: UpdateMode = UpdateMode {
     strategy: MergeStrategy::Abort,
     allows_older: false,
     retries_rejected: false,
-    skips_waves: false,
+    joins_wave: false,
 };
 
 /// Creates the host for one of the threads of [`watch`].
@@ -100,6 +98,7 @@ pub fn watch(context: Context<'_>, shutdown: Shutdown, new_host: NewHost<'_>) ->
             Err(error) if is_transient(&error) => {
                 watch.report_error_once(&error);
                 report_disk_error(context, &error);
+                watch.check_without_server();
             }
             // The service manager restarts eccfg as root, which may fix the cause.
             Err(error) => return Err(error),
@@ -114,8 +113,7 @@ fn start_checks(
     new_host: NewHost<'_>,
     shutdown: &Shutdown,
 ) -> Result<(), Error> {
-    let check_health = |context: Context<'_>| monitor::check_health(context, HEALTH_INTERVAL);
-    let health = monitor_task(check_health, UNPROVEN_HEALTH_INTERVAL, shutdown.clone());
+    let health = monitor_task(monitor::check_health, HEALTH_TICK, shutdown.clone());
     periodic::spawn(context, new_host, "health", health)?;
     let probe = monitor_task(monitor::probe, ROUND_INTERVAL, shutdown.clone());
     periodic::spawn(context, new_host, "probe", probe)?;
@@ -136,8 +134,8 @@ fn monitor_task(
         if let Some(finding) = check(context) {
             // A signal must not end the process in the middle of a revert.
             let _postponed = shutdown.postpone();
-            match finding.act(context) {
-                Ok(()) => last_error = None,
+            match finding.act(context, MODE) {
+                Ok(_) => last_error = None,
                 Err(error) => {
                     report_disk_error(context, &error);
                     // A lasting error would otherwise be printed in every round.
@@ -312,8 +310,7 @@ impl Watch<'_> {
         if self.announcement.is_none() {
             self.announcement = announce_watch(self.context);
         }
-        let response =
-            poll_heads(self.context, remote, working_copy, etag, wait, MODE.skips_waves)?;
+        let response = poll_heads(self.context, remote, working_copy, etag, wait, MODE.joins_wave)?;
         let origin = working_copy.origin()?;
         if self.origin.as_ref() != Some(&origin) {
             return Err(Error::refused(
@@ -359,6 +356,14 @@ impl Watch<'_> {
         pull(self.context, MODE)
     }
 
+    /// Starts the rounds of a revert that fall due while no server responds.
+    fn check_without_server(&self) {
+        let _postponed = self.shutdown.postpone();
+        if let Err(error) = monitor::check_without_server(self.context, MODE) {
+            self.context.emit(AgentEvent::Failed(&error));
+        }
+    }
+
     /// Updates the working copy. Returns the time until the next update, if that is due even without a new assignment.
     fn update(
         &mut self,
@@ -384,8 +389,9 @@ impl Watch<'_> {
         let previous_error = self.update_error.take();
         match result {
             Ok(UpdateResult::Postponed) => Ok(next_check.or(Some(UPDATE_RETRY))),
+            Ok(UpdateResult::Waiting) => Ok(Some(WAITING_INTERVAL)),
             Ok(_) => Ok(next_check),
-            Err(error @ (Error::Deferred(_) | Error::InvalidEnvironment { .. })) => {
+            Err(error @ Error::InvalidEnvironment { .. }) => {
                 self.update_error = Some(error.to_message());
                 if previous_error != self.update_error {
                     context.emit(AgentEvent::Failed(&error));
@@ -397,7 +403,7 @@ impl Watch<'_> {
                 error @ (Error::Refused(_)
                 | Error::Worktree(_)
                 | Error::Reload(_)
-                | Error::StableRejected(_)),
+                | Error::FailingEdits(_)),
             ) if is_transient(&error) => {
                 context.emit(AgentEvent::Failed(&error));
                 Ok(next_check.or(Some(UPDATE_RETRY)))

@@ -53,7 +53,7 @@ pub fn run(
         strategy,
         allows_older: options.allow_older,
         retries_rejected: options.retry,
-        skips_waves: options.now,
+        joins_wave: options.now,
     };
     pull(host.agent(), mode)?;
     // Only on a terminal: scripts depend on the original's output.

@@ -174,6 +174,7 @@ pub fn validate_and_print(
 
 impl WaitingChanges {
     pub fn of(status: RolloutStatus) -> Self {
+        let status = status.without_released();
         Self {
             is_frozen: status.freeze,
             omitted: status.omitted_revisions(),

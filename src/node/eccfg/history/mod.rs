@@ -18,7 +18,7 @@ use encoding_rs::{Encoding, UTF_8};
 use git2::{Commit, Oid, Repository};
 
 pub use self::changed_paths::{ChangedPath, FollowedPath, changed_paths};
-pub use self::range::{RevisionRange, date_of, has_time, is_revision};
+pub use self::range::{RangeArgument, date_of, has_time, is_revision};
 pub use self::times::{RevisionTimes, accepted_changes, request_accepted};
 use crate::Error;
 use crate::cli::paths::shell_quoted;

@@ -6,7 +6,7 @@ use crate::cli::time::past_period;
 
 /// A single revision or a range, not yet resolved.
 #[derive(Debug, PartialEq, Eq)]
-pub struct RevisionRange<'t> {
+pub struct RangeArgument<'t> {
     pub from: &'t str,
     /// `None` for a single revision.
     pub to: Option<&'t str>,
@@ -14,7 +14,7 @@ pub struct RevisionRange<'t> {
     pub excludes_from: bool,
 }
 
-impl<'t> RevisionRange<'t> {
+impl<'t> RangeArgument<'t> {
     /// An omitted start means the first revision, and an omitted end the latest.
     pub fn parse(text: &'t str) -> Self {
         let single = Self { from: text, to: None, excludes_from: false };
@@ -46,13 +46,13 @@ impl<'t> RevisionRange<'t> {
 
 /// Whether a revision, or either end of a range, is given as a time.
 pub fn has_time(text: &str) -> bool {
-    let range = RevisionRange::parse(text);
+    let range = RangeArgument::parse(text);
     [range.from].into_iter().chain(range.to).any(|end| date_of(split_steps(end).0).is_some())
 }
 
 /// Whether the text has the form of a revision or range. The caller must check that no file has this name.
 pub fn is_revision(text: &str) -> bool {
-    let range = RevisionRange::parse(text);
+    let range = RangeArgument::parse(text);
     text.contains(|character: char| character.is_ascii_alphanumeric())
         && is_single_revision(range.from)
         && range.to.is_none_or(is_single_revision)
@@ -120,7 +120,7 @@ mod tests {
             ("{2026-12-31 10:00}:5", "{2026-12-31 10:00}", Some("5"), false),
             ("{2026-12-31 10:00}", "{2026-12-31 10:00}", None, false),
         ] {
-            assert_eq!(RevisionRange::parse(text), RevisionRange { from, to, excludes_from });
+            assert_eq!(RangeArgument::parse(text), RangeArgument { from, to, excludes_from });
         }
     }
 

@@ -10,16 +10,15 @@ use git2::Oid;
 use super::{Revision, decode, format_time};
 use crate::Error;
 
-/// The numbers of those `undone` revisions that this node has not pulled. A revision that failed here or was rolled
-/// back counts as pulled, so that the user does not have to install it again just to undo it.
+/// The numbers of those `undone` revisions that this node has not pulled. A revision that failed here
+/// counts as pulled, so that the user does not have to install it again just to undo it.
 pub fn unpulled(
     working_copy: &WorkingCopy,
     checkout: &Checkout,
     undone: &[Revision<'_>],
 ) -> Result<Vec<usize>, Error> {
-    let record = AgentState::load(&working_copy.paths.state);
-    let failed = record.memory.failures.iter().map(|failed| failed.release);
-    let known = failed.chain(record.reverted).flat_map(|release| [release.own, release.global]);
+    let releases = AgentState::load(&working_copy.paths.state).known_releases();
+    let known = releases.into_iter().flat_map(|release| [release.own, release.global]);
     let mut pulled = BTreeSet::new();
     for newest in known.map(Oid::from).chain([working_copy.head(checkout)?]) {
         // A release has a commit in each of two repositories. Skip the other one's.

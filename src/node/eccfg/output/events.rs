@@ -37,12 +37,16 @@ pub fn print_event(
             ))
             .note(format!("the previous files are kept in {}", copy.display())),
         ),
-        AgentEvent::RevertingStoppedRollout { subcluster } => output.warn(
+        AgentEvent::RevertingStoppedRollout { subcluster, own } => output.warn(
             Message::new(format!(
                 "reverting the update of {subcluster} on this node because its rollout was \
                  stopped"
             ))
-            .hint(format!("to see why, run `eccfg rollout status --subcluster {subcluster}`")),
+            .hint(format!("to see why, run `eccfg rollout status --subcluster {own}`")),
+        ),
+        AgentEvent::TemplatesNotLoaded => output.warn(
+            Message::new("this node keeps its files, because it is assigned only the sample configuration")
+                .hint("to see the state of the rollout, run `eccfg rollout status`"),
         ),
         AgentEvent::NodeHeld => output.note(
             Message::new("this node is held, so it gets no newer revisions")
@@ -50,7 +54,7 @@ pub fn print_event(
         ),
         AgentEvent::HeldBack { subcluster } => output.warn(
             Message::new(format!(
-                "newer revisions are held back, because the rollout of {subcluster} has stopped"
+                "this node does not get the latest revisions, because a change to {subcluster} was stopped"
             ))
             .hint(format!("to see why, run `eccfg rollout status --subcluster {subcluster}`")),
         ),
@@ -91,13 +95,14 @@ pub fn print_event(
             output,
             "reverted an update that was interrupted before it passed its checks",
         ),
-        AgentEvent::RecoveryReloadFailed(error) => {
-            output.warn(Message::new("cannot reload the previous files").because(error.to_cause()))
-        }
-        AgentEvent::RevertReloadFailed(failure) => output.warn(
-            Message::new("the mail server also failed to reload the previous files")
-                .quote(failure.details())
-                .note("the next pull retries the reload"),
+        AgentEvent::EditsFailed(failure) => warn_and_log(
+            output,
+            Message::new("the mail server failed with the uncommitted edits on this node").quote(failure.details()),
+        ),
+        AgentEvent::NoSnapshot(error) => warn_and_log(
+            output,
+            Message::new("cannot keep a copy of these files, so this node cannot revert to them")
+                .because(error.to_cause()),
         ),
         AgentEvent::NoReloadCommand { variable } => output.warn(
             Message::new(format!(
@@ -107,10 +112,6 @@ pub fn print_event(
                 "to use another command, set {variable} in {}",
                 layout.environment().display()
             )),
-        ),
-        AgentEvent::ReloadWithheld => output.warn(
-            "the mail server was not reloaded, because the node's own files are untested or fail \
-             its check",
         ),
         AgentEvent::ReloadingAgain => output.info(
             "Reloading a second time, which Momentum needs if a listener moves to or from the \
@@ -136,10 +137,6 @@ pub fn print_event(
                 )),
         ),
         AgentEvent::Restoring => output.info("Restoring the mail server's own configuration."),
-        AgentEvent::RestoreFailed(failure) => output.warn(
-            Message::new("cannot restore the mail server's own configuration")
-                .quote(failure.details()),
-        ),
         AgentEvent::Restarting => output.info("Restarting the mail server."),
         AgentEvent::RestartNeeded { reason } => {
             warn_and_log(output, format!("restart the mail server to apply {reason}"))
@@ -150,21 +147,15 @@ pub fn print_event(
             Message::new("cannot determine whether this change needs a restart of the mail server")
                 .because(error.to_cause()),
         ),
-        AgentEvent::RestartNotRecorded(error) => output.warn(
-            Message::new("cannot record the pending restart, so `eccfg nodes` will not show it")
-                .because(error.to_cause()),
-        ),
         AgentEvent::WaitingForHealth { time_limit } => output.info(format_args!(
             "Waiting up to {} s for the mail server to become healthy.",
             time_limit.as_secs()
         )),
         AgentEvent::Unhealthy(failure) => output
             .warn(Message::new("the mail server failed its health check").quote(failure.details())),
-        AgentEvent::UnhealthyBeforeUpdate(failure) => output.warn(
-            Message::new("the mail server was already unhealthy before this update")
-                .quote(failure.details())
-                .note("this update will not be reverted automatically if it fails"),
-        ),
+        AgentEvent::HealthUndecided => {
+            output.info("The mail server failed a health check. Waiting to see whether it recovers.")
+        }
         AgentEvent::ProbeFailedBeforeUpdate(failures) => output.warn(
             Message::new("some checks of the SMTP probe already failed before this update")
                 .quote(failures)
@@ -191,7 +182,6 @@ pub fn print_event(
             .hint(format!("set {name} in that file itself; an empty value selects the default")),
         ),
         AgentEvent::Failed(error) => output.error(error),
-        AgentEvent::FailedEarlier(error) => output.error(error.to_cause()),
         AgentEvent::Rejected(error) => {
             // The timer stays silent about an already rejected revision, so this may be the only log entry.
             log_to_journal(&error.to_message().to_string());

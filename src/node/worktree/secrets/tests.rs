@@ -9,7 +9,7 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::{
-    GLOBAL, MergeStrategy, RejectedBy, TreeRejection, TreeValidator, UpdateOutcome, Validators,
+    GLOBAL, MergeStrategy, TreeRejection, TreeValidator, UpdateOutcome, Validators,
     WorkingCopyLock, WorkingCopyPaths, write_tree,
 };
 
@@ -30,7 +30,7 @@ impl TreeValidator for Reject {
     fn validate(&self, tree: &Path) -> Result<(), TreeRejection> {
         assert_eq!(fs::read_to_string(tree.join("d/a")).unwrap(), "plaintext two");
         assert!(!self.is_crash, "killed");
-        Err(TreeRejection { by: RejectedBy::Check, reason: String::new(), failure: None })
+        Err(TreeRejection(Box::default()))
     }
 }
 

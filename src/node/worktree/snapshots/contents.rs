@@ -16,7 +16,7 @@ use crate::{Error, FileStatus, TreeFiles, WorkingCopy, WorkingCopyPaths, disk};
 /// Identifies a tree by what a mail server reads: its files with the local edits, and secrets as plaintext. Commits,
 /// ciphertexts, the settings file and ignored files do not count. IDs of different working copies are unrelated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct TreeId(pub(super) Id);
+pub struct TreeId(pub Id);
 
 impl fmt::Display for TreeId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -89,7 +89,7 @@ impl TreeContents {
 }
 
 /// Without a private salt, whoever sees an ID and knows the other files could test guesses of a secret against it.
-fn salt(paths: &WorkingCopyPaths) -> Result<Vec<u8>, Error> {
+pub(super) fn salt(paths: &WorkingCopyPaths) -> Result<Vec<u8>, Error> {
     let file = paths.snapshots().join("salt");
     if let Some(salt) = if_present(fs::read(&file)).map_err(Error::file(&file))? {
         return Ok(salt);

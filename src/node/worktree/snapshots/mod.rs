@@ -13,7 +13,10 @@
 //! A snapshot shares no inode with the live tree, so an edit in place cannot change it.
 
 mod contents;
+mod identity;
+mod merge_back;
 mod restore;
+mod saved_edits;
 mod slot;
 #[cfg(test)]
 mod tests;
@@ -26,12 +29,14 @@ use ecconfigd_git::protocol::Id;
 
 use self::contents::TreeContents;
 pub use self::contents::TreeId;
+pub use self::identity::{EditIds, committed_files_id, edit_ids};
 pub use self::restore::RestoreOutcome;
 pub(crate) use self::restore::{interrupted_restore, recover_restore};
+pub use self::saved_edits::SavedEdits;
 use self::slot::SnapshotSlot;
 use crate::recover::remove_tree::remove_tree;
 use crate::swap::exchange::exchange_files;
-use crate::{Error, Updater, WorkingCopy, WorkingCopyLock, WorkingCopyPaths, disk};
+use crate::{Error, LocalChange, Updater, WorkingCopy, WorkingCopyLock, WorkingCopyPaths, disk};
 
 const SPARE: &str = "spare";
 const LIVE: &str = "live";
@@ -49,11 +54,6 @@ impl<'a> Snapshots<'a> {
     ) -> Result<Self, Error> {
         Updater { working_copy }.ensure_recovered()?;
         Ok(Self { working_copy })
-    }
-
-    /// The ID of the live tree. It differs from that of the last snapshot if somebody has edited a file since.
-    pub fn live_tree(&self) -> Result<TreeId, Error> {
-        TreeContents::of(self.working_copy)?.id(&self.working_copy.paths)
     }
 
     /// Copies the live tree durably, and replaces any snapshot with the same ID. `None` if somebody is editing it.
@@ -87,17 +87,14 @@ impl<'a> Snapshots<'a> {
         Ok(Some(id))
     }
 
-    /// The snapshots that can be restored, in no particular order. That includes a restored one while it is live and
-    /// unchanged. An update consumes that, so call [`Self::take`] before.
-    pub fn list(&self) -> Result<Vec<TreeId>, Error> {
-        let paths = &self.working_copy.paths;
-        let mut ids = stored(paths)?;
-        ids.retain(|id| {
-            let slot = slot(paths, id);
-            slot.record().is_some_and(|record| record.is_intact(&slot.tree()))
-        });
-        ids.extend(live_snapshot(self.working_copy)?);
-        Ok(ids)
+    /// Copies the snapshot `id` if it exists only as the live tree, where an edit or an update would end it.
+    pub fn store_if_live(&self, id: TreeId) -> Result<(), Error> {
+        if !slot(&self.working_copy.paths, id).0.exists()
+            && live_snapshot(self.working_copy)? == Some(id)
+        {
+            self.take()?;
+        }
+        Ok(())
     }
 
     /// Drops all snapshots except `kept`. Needs no free disk space.
@@ -107,8 +104,13 @@ impl<'a> Snapshots<'a> {
         if live.record().is_some_and(|record| !kept.contains(&record.id)) {
             remove_tree(&live.0)?;
         }
+        let mut dropped = stored(paths)?;
+        dropped.retain(|id| !kept.contains(id));
+        if dropped.is_empty() {
+            return Ok(());
+        }
         let spare = slot(paths, SPARE);
-        for id in stored(paths)?.iter().filter(|id| !kept.contains(id)) {
+        for id in dropped {
             remove_tree(&spare.0)?;
             rename(&slot(paths, id).0, &spare.0)?;
         }
@@ -123,6 +125,16 @@ impl<'a> Snapshots<'a> {
     /// [`Error::File`], or an error about mounts, if the trees cannot be swapped.
     pub fn restore(&mut self, id: TreeId) -> Result<RestoreOutcome, Error> {
         restore::restore(self.working_copy, id)
+    }
+
+    /// Merges the edits that [`Self::restore`] has `saved` into the live tree, and deletes them there. `changes` are
+    /// the local changes from before that call. Returns false, and changes nothing, if an edit conflicts.
+    pub fn merge_back(
+        &mut self,
+        saved: &SavedEdits,
+        changes: &[LocalChange],
+    ) -> Result<bool, Error> {
+        merge_back::merge_back(self.working_copy, saved, changes)
     }
 }
 

@@ -155,6 +155,26 @@ fn names(edits: &SavedEdits) -> BTreeSet<&str> {
     edits.paths.iter().map(|path| str::from_utf8(path).unwrap()).collect()
 }
 
+impl Snapshots<'_> {
+    /// The ID of the live tree. It differs from that of the last snapshot if somebody has edited a file since.
+    fn live_tree(&self) -> Result<TreeId, Error> {
+        TreeContents::of(self.working_copy)?.id(&self.working_copy.paths)
+    }
+
+    /// The snapshots that can be restored, in no particular order. That includes a restored one while it is live and
+    /// unchanged.
+    fn list(&self) -> Result<Vec<TreeId>, Error> {
+        let paths = &self.working_copy.paths;
+        let mut ids = stored(paths)?;
+        ids.retain(|id| {
+            let slot = slot(paths, id);
+            slot.record().is_some_and(|record| record.is_intact(&slot.tree()))
+        });
+        ids.extend(live_snapshot(self.working_copy)?);
+        Ok(ids)
+    }
+}
+
 #[test]
 fn restore_brings_back_files_edits_permissions_and_commits() {
     let (mut node, _directory) = Node::new(ONE);

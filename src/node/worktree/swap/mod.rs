@@ -15,17 +15,13 @@ pub mod plan;
 pub mod single_file;
 mod tree;
 
-use std::collections::BTreeSet;
 use std::path::Path;
 
 use ecconfigd_api::NodeFailure;
 use git2::Oid;
-use serde::{Deserialize, Serialize};
 
-use self::plan::UpdatePlan;
 use self::single_file::FileSwap;
-use crate::recover::remove_tree::remove_tree;
-use crate::{Error, FileStatus, MergeConflict, MergeStrategy, NewEdit, SavedEdits, WorkingCopy};
+use crate::{Error, FileStatus, MergeConflict, MergeStrategy, WorkingCopy};
 
 /// Updates a locked working copy atomically, and recovers from interrupted updates.
 ///
@@ -46,53 +42,7 @@ impl Updater<'_> {
         strategy: MergeStrategy,
         validators: Validators<'_>,
     ) -> Result<UpdateOutcome, Error> {
-        let outcome = self.update_if_accepted(targets, strategy, validators);
-        self.undo_if_rejected(outcome)
-    }
-
-    /// Like [`Updater::update`], but takes `edits` out of the tree, and also the local changes that conflict with
-    /// `targets`. Returns where they are, unless the update is rejected and they are back in place.
-    ///
-    /// # Errors
-    /// The same as for [`Updater::update`].
-    pub fn update_without(
-        &mut self,
-        targets: &[Oid],
-        edits: &[NewEdit],
-        validators: Validators<'_>,
-    ) -> Result<(UpdateOutcome, Option<SavedEdits>), Error> {
-        self.ensure_recovered()?;
-        let working_copy = &*self.working_copy;
-        let mut plan = working_copy.plan(targets, MergeStrategy::Abort)?;
-        let mut edits = edits.to_vec();
-        edits.extend(take_conflicts(working_copy, &mut plan));
-        for edit in &edits {
-            leave_out(working_copy, &mut plan, edit);
-        }
-
-        // Saved before the swap, because the replaced tree is deleted with the edits in it.
-        let paths: BTreeSet<Vec<u8>> = edits.into_iter().map(|edit| edit.path).collect();
-        let mut saved =
-            if paths.is_empty() { None } else { Some(SavedEdits::save(working_copy, paths)?) };
-        let generation = working_copy.generation;
-        let outcome = self.apply(plan, validators).map(UpdateOutcome::Updated);
-        let outcome = self.undo_if_rejected(outcome);
-
-        // An error can also follow the swap, so only the generation shows whether the edits are still in the tree.
-        if self.working_copy.generation == generation
-            && let Some(unused) = saved.take()
-        {
-            // Copies that stay do no harm.
-            let _ = remove_tree(&unused.directory);
-        }
-        Ok((outcome?, saved))
-    }
-
-    fn undo_if_rejected(
-        &mut self,
-        outcome: Result<UpdateOutcome, Error>,
-    ) -> Result<UpdateOutcome, Error> {
-        match outcome {
+        match self.update_if_accepted(targets, strategy, validators) {
             Err(Error::Rejected(cause)) => {
                 // Called separately, because `finish_revert` would only log that the rejected files are still live.
                 self.undo_trial()?;
@@ -127,41 +77,6 @@ impl Updater<'_> {
         let needs_validation = !has_conflicts && !plan.file_statuses(self.working_copy).is_empty();
         let validators = if needs_validation { validators } else { Validators::default() };
         Ok(UpdateOutcome::Updated(self.apply(plan, validators)?))
-    }
-}
-
-/// Converts the conflicts of a plan to edits that the upstream versions replace.
-fn take_conflicts(working_copy: &WorkingCopy, plan: &mut UpdatePlan) -> Vec<NewEdit> {
-    let mut edits = Vec::new();
-    for conflict in plan.conflicts.drain(..) {
-        // After a rename, the local file has another path.
-        let local = conflict.local.as_ref().map(|(path, _)| path.as_slice());
-        for tree_path in local.into_iter().chain([conflict.path()]) {
-            let (number, path) = working_copy.locate_index(tree_path);
-            let earlier = plan.checkouts[number].upstream.get(path).copied();
-            edits.push(NewEdit { path: tree_path.to_vec(), earlier });
-        }
-    }
-    edits
-}
-
-/// Changes the plan so that the new tree does not get this edit.
-fn leave_out(working_copy: &WorkingCopy, plan: &mut UpdatePlan, edit: &NewEdit) {
-    let (number, path) = working_copy.locate_index(&edit.path);
-    let part = &mut plan.checkouts[number];
-    part.merged.conflicts.clear();
-
-    // If the update changes this file too, its earlier version would undo that change.
-    let upstream = part.upstream.get(path);
-    let version = if upstream == part.base.get(path) { edit.earlier } else { upstream.copied() };
-    match version {
-        Some(version) => part.merged.files.insert(path.to_vec(), version),
-        None => part.merged.files.remove(path),
-    };
-
-    // An untracked file is remembered, or it would be carried over as one that was created during the update.
-    if let Some((path, stat)) = part.scanned.untracked.remove_entry(path) {
-        part.omitted.insert(path, stat);
     }
 }
 
@@ -200,28 +115,10 @@ pub trait TreeValidator {
     fn validate(&self, tree: &Path) -> Result<(), TreeRejection>;
 }
 
-/// Why a validator rejected a new tree. Nodes store this on disk.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[error("{reason}")]
-pub struct TreeRejection {
-    /// The validator that rejected the tree.
-    pub by: RejectedBy,
-    /// A one-line description of the cause.
-    pub reason: String,
-    /// The failed command, if there is one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub failure: Option<Box<NodeFailure>>,
-}
-
-/// The kinds of validator. Nodes store these names.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum RejectedBy {
-    /// The check command. The mail server has not read the files.
-    Check,
-    /// The mail server's reload or health check. It may have read the files.
-    MailServer,
-}
+/// Why a validator rejected a new tree.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", .0.excerpt().cause())]
+pub struct TreeRejection(pub Box<NodeFailure>);
 
 /// The validators for an update.
 #[derive(Clone, Copy, Default)]

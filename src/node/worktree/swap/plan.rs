@@ -33,8 +33,6 @@ pub(crate) struct CheckoutPlan {
     pub upstream: TreeFiles,
     /// The files on disk.
     pub scanned: ScannedTree,
-    /// Untracked files that are not in `scanned`, because the new tree does not get them.
-    pub omitted: BTreeMap<Vec<u8>, FileStat>,
     /// The local side of the merge, as a tree in the repository.
     pub local_tree: Oid,
     /// The local side, as a flat list.
@@ -106,7 +104,6 @@ impl WorkingCopy {
             base,
             upstream,
             scanned,
-            omitted: BTreeMap::new(),
             local_tree,
             local_files,
             merged,
@@ -154,15 +151,12 @@ impl CheckoutPlan {
 
     /// What later edits to the old tree are detected against.
     pub fn scanned_files(&self) -> ScannedFiles {
-        let mut untracked = self.untracked_files();
-        untracked.extend(self.omitted.clone());
-        ScannedFiles { tracked: self.local_tree, untracked }
+        ScannedFiles { tracked: self.local_tree, untracked: self.untracked_files() }
     }
 
     /// The paths of the files on disk that the new tree does not have.
     pub fn removed_paths(&self) -> impl Iterator<Item = &Vec<u8>> {
-        let on_disk =
-            self.scanned.tracked.keys().chain(&self.scanned.plaintexts).chain(self.omitted.keys());
+        let on_disk = self.scanned.tracked.keys().chain(&self.scanned.plaintexts);
         on_disk.filter(|path| {
             !self.merged.files.contains_key(*path) && !self.plaintexts.contains_key(*path)
         })

@@ -9,7 +9,7 @@ use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::{Error, Subcluster, browse};
 use ecconfigd_validation::{
-    InspectionError, Site, SiteQuery, inspect, origins_to_blame, unaffected_nodes,
+    FileReaders, InspectionError, Site, SiteQuery, file_readers, inspect, origins_to_blame,
 };
 
 use super::site_files::{RevisionTree, SiteFiles, with_global};
@@ -132,15 +132,15 @@ pub fn scope_names(store: &ConfigStore, name: &str) -> Result<ScopeNames, Error>
     })
 }
 
-/// The [`unaffected_nodes`] for the paths that have `changed` between two releases. Blocks.
-pub fn unaffected_by_release(
+/// The [`file_readers`] for the paths that have `changed` between two releases. Blocks.
+pub fn readers_in_release(
     store: &ConfigStore,
     name: &str,
     from: ReleaseId,
     to: ReleaseId,
     changed: &BTreeSet<String>,
     nodes: &[NodeProfile],
-) -> Result<Vec<BTreeSet<String>>, Error> {
+) -> Result<Vec<FileReaders>, Error> {
     store.get(name)?.read(|own| {
         store.get(GLOBAL)?.read(|global| {
             let list = |release: ReleaseId| {
@@ -148,7 +148,7 @@ pub fn unaffected_by_release(
                 let global = RevisionTree::of(global, release.global)?;
                 SiteFiles::list(Some(own), Some(global), &store.checks.analyses)
             };
-            Ok(unaffected_nodes(&list(from)?, &list(to)?, changed, nodes)?)
+            Ok(file_readers(&list(from)?, &list(to)?, changed, nodes)?)
         })
     })
 }

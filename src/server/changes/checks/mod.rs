@@ -35,7 +35,7 @@ pub use effective::{
     compare_proposal, compare_revisions, preview_commit, summarize_proposal, summarize_revisions,
 };
 pub use findings::{Findings, MAX_FINDINGS};
-pub use inspect::{InspectionRequest, ScopeNames, scope_names, unaffected_by_release};
+pub use inspect::{InspectionRequest, ScopeNames, readers_in_release, scope_names};
 pub use known_nodes::known_nodes;
 pub(super) use live_change::{LiveChange, OtherHalf};
 pub use proposal::check_proposal;

@@ -119,7 +119,7 @@ fn stop(base: [u64; 2], stopped: [u64; 2]) -> RolloutStop {
         aborted_by: None,
         failed: 0,
         nodes: Vec::new(),
-        reverts: true,
+        waves: None,
         gates: None,
     }
 }

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use ecconfigd_api::{NodeReport, Timestamp};
-use ecconfigd_git::protocol::Id;
 use serde::{Deserialize, Serialize};
 
 /// Identifies a node. The name is not enough, because a cloned machine may still have the original's name.
@@ -44,9 +43,6 @@ pub struct ReceivedReport {
     /// second machine with the same name, which must be listed, but cannot speak for the node in a rollout.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_namesake: bool,
-    /// The commit that the node has fetched since this report, if any.
-    #[serde(skip)]
-    pub(super) fetched: Option<Id>,
 }
 
 impl ReceivedReport {
@@ -61,7 +57,6 @@ impl ReceivedReport {
             from,
             key_id: None,
             is_namesake: false,
-            fetched: None,
         }
     }
 
@@ -103,11 +98,11 @@ impl ReceivedReport {
     /// Carries over the first-seen times from an earlier report of the node.
     pub(super) fn follow(&mut self, before: &Self) {
         self.since = self.since.min(before.since);
-        let current = self.report.agent.current;
-        if current.own == before.report.agent.current.own {
+        let current = self.report.agent.checked_out;
+        if current.own == before.report.agent.checked_out.own {
             self.own_since = self.own_since.min(before.own_since);
         }
-        if current.global == before.report.agent.current.global {
+        if current.global == before.report.agent.checked_out.global {
             self.global_since = self.global_since.min(before.global_since);
         }
     }

@@ -21,7 +21,6 @@ use ecconfigd_api::{NodeReport, Timestamp};
 use ecconfigd_base::files;
 use ecconfigd_fleet::OFFLINE_AFTER;
 use ecconfigd_fleet::rollout::NodeObservation;
-use ecconfigd_git::protocol::Id;
 use ecconfigd_http::network;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
@@ -121,18 +120,6 @@ impl NodeRegistry {
             self.added.notify_one();
         }
         self.changed.notify_one();
-    }
-
-    /// Notes that a node has fetched a commit with its key. If it then falls silent, that commit may be the cause.
-    pub fn note_fetch(&self, node: &str, commit: Id) {
-        let Reports { by_sender, unsent, .. } = &mut *self.lock();
-        let same_name = by_sender.range_mut(Sender::first_of(node)..);
-        for (_, received) in same_name.take_while(|(sender, _)| sender.node == node) {
-            received.fetched = Some(commit);
-            if let Some(unsent) = unsent {
-                unsent.add(node, false);
-            }
-        }
     }
 
     /// Removes a node's reports, from the file too: after a crash, no later report would correct them. Returns whether
@@ -252,8 +239,7 @@ fn with_name<'a>(
 fn observe(reports: &BTreeMap<Sender, ReceivedReport>, node: &str) -> Option<NodeObservation> {
     let same_name = with_name(reports, node).filter(|(_, received)| !received.is_namesake);
     let (_, latest) = same_name.max_by_key(|(_, received)| received.seen)?;
-    let observation = NodeObservation::new(&latest.report, latest.seen, latest.has_key());
-    Some(NodeObservation { fetched: latest.fetched, ..observation })
+    Some(NodeObservation::new(&latest.report, latest.seen, latest.has_key()))
 }
 
 impl Reports {

@@ -22,8 +22,9 @@ impl<'a> GateWarning<'a> {
     }
 
     fn of_running(state: &'a RolloutState) -> Option<Self> {
-        let (release, verdicts) = state.verdicts()?;
-        let started = state.started()?;
+        let release = state.candidate()?;
+        let started = *state.wave_starts().first()?;
+        let verdicts = state.verdicts();
         let verdict = match verdicts.last() {
             Some(last)
                 if state.is_paused_by_gates() && last.verdict == GateVerdict::Inconclusive =>
@@ -36,7 +37,7 @@ impl<'a> GateWarning<'a> {
     }
 
     fn of_recent(state: &'a RolloutState, now: u64) -> Option<Self> {
-        let mut recent = state.history().iter().filter(|record| now <= record.ended + MAX_AGE);
+        let mut recent = state.history.iter().filter(|record| now <= record.ended + MAX_AGE);
         recent.find_map(|record| {
             let verdict = record.gates.as_ref().filter(|verdict| is_ignored_failure(verdict))?;
             Some(Self { release: record.release, started: record.started, verdict })
@@ -91,11 +92,12 @@ mod tests {
         let result = json!({
             "metric": "deferred", "verdict": verdict, "updated": figures(25), "others": figures(1), "baseline": {},
         });
+        let release = json!({ "own": half(14), "global": half(3) });
         let record = json!({
-            "release": { "own": half(14), "global": half(3) }, "started": 10, "ended": 20, "outcome": "complete",
+            "release": release, "base": release, "started": 10, "ended": 20, "outcome": "complete",
             "gates": { "wave": 1, "verdict": verdict, "is_enforced": is_enforced, "results": [result] },
         });
-        let mut state = json!(RolloutState::default());
+        let mut state = json!(RolloutState::new(serde_json::from_value(release).unwrap()));
         state["history"] = json!([record]);
         serde_json::from_value(state).unwrap()
     }
@@ -103,7 +105,7 @@ mod tests {
     #[test]
     fn pause_is_reported_with_its_figures_once_per_wave() {
         let state = finished("inconclusive", true);
-        let record = &state.history()[0];
+        let record = &state.history[0];
         let first = record.gates.as_ref().unwrap();
         let second = WaveVerdict { wave: 2, ..first.clone() };
         let [first, second] = [first, &second].map(|verdict| GateWarning {

@@ -181,10 +181,12 @@ impl Observer {
     fn stopped_rollout(&self, name: &str) -> Option<OutboxChange> {
         let kind = EventKind::RolloutStopped;
         let rollout = SubclusterRollout::of(&self.app, name)?;
-        let (record, value) = last_stop(rollout.state.history())?;
+        let (record, value) = last_stop(&rollout.state.history)?;
         let observation = self.observe(kind, name, Some(value))?;
-        let stop =
-            rollout.stop().filter(|stop| stop.subcluster == name && stop.time == record.ended);
+        let stop = rollout
+            .state
+            .stop()
+            .filter(|stop| stop.subcluster == name && stop.time == record.ended);
         let age = node_reports::now().seconds().saturating_sub(record.ended);
         let event = match stop {
             Some(stop) => self.stop_event(stop)?,
@@ -405,7 +407,7 @@ mod tests {
     fn record(outcome: &str, reason: &str) -> RolloutRecord {
         let half = json!({ "commit": "1".repeat(40), "revision": 2 });
         let release = json!({ "own": half, "global": half });
-        let record = json!({ "release": release, "started": 1, "ended": 2, "outcome": outcome, "reason": reason });
+        let record = json!({ "release": release, "base": release, "started": 1, "ended": 2, "outcome": outcome, "reason": reason });
         serde_json::from_value(record).unwrap()
     }
 

@@ -21,7 +21,7 @@ use sha2::{Digest, Sha256};
 use super::submit::warning_lines;
 use super::undo::record_undo;
 use super::{
-    BootMove, ChangeOrigin, NewChange, PartUpdates, Push, PushOptions, RolloutNotice, select,
+    BootMove, ChangeOrigin, NewChange, PartUpdates, Push, PushOptions, rollout_notice, select,
 };
 use crate::limits::{MAX_COMMIT_MESSAGE, MAX_FILE_OPERATIONS};
 use crate::subclusters::{Administrator, PickPurpose, cherry_pick, overlaid_files};
@@ -80,14 +80,13 @@ impl DraftCommit<'_> {
 pub struct AcceptedCommit {
     /// The response, without the rollout notice.
     pub response: CommitResponse,
-    notice: RolloutNotice,
     moves: Vec<BootMove>,
 }
 
 impl AcceptedCommit {
     /// The complete response. After a new revision, this waits briefly to find out how it will reach the nodes.
     pub async fn with_notice(self, app: &Arc<App>, caller: &Caller) -> CommitResponse {
-        let rollout = self.notice.text(app, caller, self.moves).await;
+        let rollout = rollout_notice(app, caller, self.moves).await;
         let held_back = rollout.as_deref().is_some_and(is_held_back);
         CommitResponse { rollout, held_back, ..self.response }
     }
@@ -223,9 +222,6 @@ impl Push<'_> {
         };
 
         // Before the commit, which may change the stable release.
-        let first = prepared.as_ref().ok().and_then(|halves| halves.first());
-        let notice =
-            RolloutNotice::new(app, first.map_or(name, |half| half.subcluster.name().as_str()));
         let (response, moves) = match prepared {
             Ok(halves) if !halves.is_empty() => {
                 PendingCommit { push: self, draft, options, halves }.run()?
@@ -235,7 +231,7 @@ impl Push<'_> {
             Ok(_) => (self.unchanged(), Vec::new()),
             Err(error) => return Err(error),
         };
-        Ok(AcceptedCommit { response, notice, moves })
+        Ok(AcceptedCommit { response, moves })
     }
 
     fn prepare_undo(

@@ -23,8 +23,7 @@ use ecconfigd_repository::{InlinePack, PackLimits, Quarantine, ReceiveOptions, S
 
 pub use self::commit::{AcceptedCommit, DraftCommit, DraftContent};
 pub use self::joint::JointPush;
-pub(crate) use self::notice::BootMove;
-pub use self::notice::RolloutNotice;
+pub(crate) use self::notice::{BootMove, rollout_notice};
 pub use self::options::PushOptions;
 pub(crate) use self::options::checked_reason;
 pub use self::report::PushResponse;

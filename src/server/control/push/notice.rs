@@ -1,28 +1,24 @@
 //! Tells the author of a commit how it will reach the nodes. The text goes on the progress band, so git prints it too.
 
-use std::collections::HashSet;
 use std::sync::Arc;
 
-use ecconfigd_api::{
-    HELD_BACK_NOTICE, IncludedRevision, NumberedCommit, ROLLOUT_NOTICE, Release, RolloutOutcome,
-    RolloutPhase, RolloutStatus, RolloutStop, WaitReason,
-};
-use ecconfigd_base::message::{Label, Message};
-use ecconfigd_base::print::{printable, printable_truncated_list};
-use ecconfigd_changes::is_settings_only;
-use ecconfigd_fleet::rollout::{MAX_RESTARTS, add_window, is_frozen, reverted};
+use ecconfigd_api::{HELD_BACK_NOTICE, ROLLOUT_NOTICE, Release, RolloutPhase, RolloutStop};
+use ecconfigd_base::message::Label;
+use ecconfigd_base::print::printable;
+use ecconfigd_fleet::rollout::{ChangeLog, PendingChange, RolloutState, add_window};
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_repository::{Applied, BOOT, Head, Subcluster, SubclusterName, browse};
+use ecconfigd_repository::{Applied, BOOT, Subcluster, browse};
 
 use super::PushResponse;
 use crate::rollouts::{
-    SubclusterRollout, local_status, planned, restrict_stop, state_of, time_zones,
+    ComparisonCache, RecordedChanges, local_status, planned, reached_by, restrict_stop, state_of,
+    time_zones,
 };
-use crate::{App, Caller, included, node_reports};
+use crate::{App, Caller, node_reports};
 
-/// Maximum number of subclusters, and of included revisions, that get a line each.
-const MAX_LINES: usize = 5;
+/// Maximum number of headlines, and of other lines.
+const MAX_LINES: usize = 8;
 /// As many as an error has.
 const MAX_HINTS: usize = 2;
 
@@ -30,8 +26,8 @@ const MAX_HINTS: usize = 2;
 #[derive(Clone, Debug)]
 pub(crate) struct BootMove {
     subcluster: String,
-    parent: Id,
-    head: NumberedCommit,
+    commit: Id,
+    revision: u64,
 }
 
 impl BootMove {
@@ -41,507 +37,253 @@ impl BootMove {
         command: &RefCommand,
         applied: &Applied,
     ) -> Option<Self> {
-        let Head { commit, revision, .. } = applied.head.filter(|_| command.name == BOOT)?;
-        let head = NumberedCommit { commit, revision };
-        Some(Self { subcluster: subcluster.name().to_string(), parent: command.old, head })
-    }
-
-    fn half<'a>(&self, release: &'a mut Release) -> &'a mut NumberedCommit {
-        if self.subcluster == GLOBAL { &mut release.global } else { &mut release.own }
-    }
-
-    fn is_in(&self, mut release: Release) -> bool {
-        self.half(&mut release).revision >= self.head.revision
+        let head = applied.head.filter(|_| command.name == BOOT)?;
+        let subcluster = subcluster.name().to_string();
+        Some(Self { subcluster, commit: head.commit, revision: head.revision })
     }
 }
 
-/// Describes the rollout of a push. Create it before the push, which may change the stable release.
-pub struct RolloutNotice {
-    /// The subcluster that receives the push. For a joint push, the one that is not `global`.
-    subcluster: String,
-    /// The release that all nodes were assigned before the push.
-    stable: Option<Release>,
-    /// Whether no earlier change was waiting before the push.
-    was_settled: bool,
-}
-
-/// What the planner did with a commit in one subcluster, which is called `name`.
-#[derive(PartialEq, Eq)]
-enum Delivery {
-    Immediate,
-    Undo,
-    /// Holds the maintenance window, if that can delay a wave.
-    Waves(Option<WindowNote>),
-    /// Newer changes keep restarting the first wave.
-    Restarted {
-        name: String,
-        times: u32,
-    },
-    Frozen {
-        name: String,
-    },
-    AwaitsWindow {
-        window: WindowNote,
-        /// Whether `promote` would act on this change, and not on an earlier one.
-        can_promote: bool,
-    },
-    Paused {
-        name: String,
-        reason: String,
-    },
-    /// An earlier change has stopped.
-    HeldBack(RolloutStop),
-    /// This change has already stopped.
-    Stopped(RolloutStop),
-    Unplanned,
-}
-
-/// The maintenance window of the subcluster `name`.
-#[derive(PartialEq, Eq)]
-struct WindowNote {
-    name: String,
-    /// When it opens or closes.
-    summary: String,
-}
-
-impl RolloutNotice {
-    /// Records what all nodes are assigned in `subcluster`.
-    pub fn new(app: &App, subcluster: &str) -> Self {
-        let state = state_of(app, subcluster);
-        let proven =
-            state.proven_global().filter(|_| subcluster == GLOBAL && !state.follows_newest());
-        let stable = proven.map(|global| Release { own: global, global }).or(state.released());
-        Self { subcluster: subcluster.to_owned(), stable, was_settled: state.follows_newest() }
-    }
-
+impl PushResponse {
     /// Waits up to two seconds for the planner, and returns the response with the notice. This member then serves the
     /// assignments that result from the push.
-    pub async fn add_to(
-        self,
-        app: &Arc<App>,
-        caller: &Caller,
-        mut report: PushResponse,
-    ) -> Vec<u8> {
-        let notice = self.text(app, caller, std::mem::take(&mut report.moves)).await;
-        report.with_progress(&notice.unwrap_or_default())
-    }
-
-    /// Returns `None` if all nodes get the commits, and nothing else, on their next pull.
-    pub(crate) async fn text(
-        self,
-        app: &Arc<App>,
-        caller: &Caller,
-        moves: Vec<BootMove>,
-    ) -> Option<String> {
-        if moves.is_empty() {
-            return None;
-        }
-        // After a timeout, the notice says that the rollout has not started.
-        let is_planned = planned(app, &self.subcluster).await;
-        let follows_newest = |name: &SubclusterName| state_of(app, name.as_str()).follows_newest();
-        let is_immediate = if moves.iter().any(|moved| moved.subcluster == GLOBAL) {
-            app.store.names().iter().all(follows_newest)
-        } else {
-            state_of(app, &self.subcluster).follows_newest()
-        };
-        if is_planned && is_immediate && self.was_settled {
-            return None;
-        }
-
-        let worker = app.clone();
-        let reader = caller.clone();
-        let describe = move || self.describe(&worker, &reader, moves);
-        // The commit has succeeded, so a busy server only omits the notice.
-        app.pools.reads.run_for(caller, describe).await.ok()?
-    }
-
-    /// Blocks.
-    fn describe(&self, app: &App, caller: &Caller, mut moves: Vec<BootMove>) -> Option<String> {
-        // The settings take effect without a rollout.
-        moves.retain(|moved| changes_only_settings(app, moved) != Some(true));
-        if moves.is_empty() {
-            return None;
-        }
-        let status = local_status(app, &self.subcluster);
-        let deliveries = distinct_deliveries(app, caller, &status, &moves);
-        // The commit has restored some of the stopped files, and so has nothing to roll out.
-        if deliveries == [Delivery::Immediate] && status.stop.is_some() {
-            let name = &self.subcluster;
-            let notice = Message::new(format!(
-                "{ROLLOUT_NOTICE}The rollout of {name} is still stopped, because of other \
-                 changes."
-            ))
-            .hint(format!("to see them, run `eccfg rollout --subcluster {name}`"));
-            return Some(notice.text() + "\n");
-        }
-
-        let includes = match &deliveries[..] {
-            [] | [Delivery::Undo | Delivery::HeldBack(_) | Delivery::Unplanned] => Vec::new(),
-            _ => self.includes(app, &status, &moves),
-        };
-        let mut notice = NoticeLines::new(&self.subcluster, &deliveries, &includes);
-
-        let delayed = delayed_subclusters(app, caller, &moves);
-        if let Some(names) = &delayed
-            && deliveries == [Delivery::Immediate]
-        {
-            let headline = format!(
-                "The change to global will reach {names} later. To follow it, run \
-                 `eccfg rollout --subcluster global`."
-            );
-            notice.headlines.insert(0, headline);
-        }
-
-        let is_joint = moves.len() > 1;
-        if is_joint
-            && matches!(deliveries[..], [Delivery::HeldBack(_)])
-            && state_of(app, GLOBAL).own_stops().next().is_none()
-        {
-            let note = "other subclusters are not stopped, and get its half in global";
-            notice.caveats.push(Label::Note.line(note));
-        }
-
-        let state = app.log.state();
-        let record = state.changes.ending_at(&moves[0].subcluster, moves[0].head.commit);
-        if let Some(names) = delayed
-            && record.is_some_and(|change| change.options.now)
-        {
-            let warning =
-                format!("--now does not apply in {names}, because earlier changes wait there");
-            notice.caveats.push(Label::Warning.line(warning));
-        }
-        Some(notice.render()).filter(|text| !text.is_empty())
-    }
-
-    /// The revisions from before the push that were not stable, and now reach the nodes with it. Blocks.
-    fn includes(&self, app: &App, status: &RolloutStatus, moves: &[BootMove]) -> Vec<String> {
-        let Some((stable, after)) = self.stable.zip(status.queued.or(status.release)) else {
-            return Vec::new();
-        };
-
-        // The newest release without the pushed commits.
-        let mut before = after;
-        for moved in moves {
-            let Some(parent) = parent_of(app, moved) else { return Vec::new() };
-            *moved.half(&mut before) = parent;
-        }
-        if self.subcluster == GLOBAL {
-            before.own = before.global;
-        }
-
-        let range = RolloutStatus {
-            subcluster: self.subcluster.clone(),
-            stable: Some(stable),
-            release: Some(before),
-            ..RolloutStatus::default()
-        };
-        let revisions = included::revisions(app, &range).into_iter();
-        revisions
-            .filter(|earlier| is_undone(app, earlier, stable, after) != Some(true))
-            .map(|earlier| {
-                format!(
-                    "revision {} of {} by {}: {}",
-                    earlier.revision, earlier.subcluster, earlier.author, earlier.subject
-                )
-            })
-            .collect()
+    pub async fn with_notice(mut self, app: &Arc<App>, caller: &Caller) -> Vec<u8> {
+        let notice = rollout_notice(app, caller, std::mem::take(&mut self.moves)).await;
+        self.with_progress(&notice.unwrap_or_default())
     }
 }
 
-/// The deliveries in all subclusters that `status` covers. Blocks.
-fn distinct_deliveries(
-    app: &App,
+/// Describes the rollout of the change that has made these `moves`, of which that of `global` is the last. Returns
+/// `None` if all nodes get it on their next pull.
+pub(crate) async fn rollout_notice(
+    app: &Arc<App>,
     caller: &Caller,
-    status: &RolloutStatus,
-    moves: &[BootMove],
-) -> Vec<Delivery> {
-    let statuses = if status.subclusters.is_empty() {
-        std::slice::from_ref(status)
-    } else {
-        &status.subclusters
-    };
-    let mut deliveries = Vec::new();
-    for mut delivery in statuses.iter().filter_map(|status| delivery(app, status, moves)) {
-        // The stop may come from a subcluster that the caller may not see.
-        if let Delivery::HeldBack(stop) | Delivery::Stopped(stop) = &mut delivery {
-            restrict_stop(stop, &|name| caller.sees(name));
-        }
-        if !deliveries.contains(&delivery) {
-            deliveries.push(delivery);
-        }
-    }
-    deliveries
-}
-
-/// Lists the subclusters whose nodes do not all get the change at once, if there are any. Blocks.
-fn delayed_subclusters(app: &App, caller: &Caller, moves: &[BootMove]) -> Option<String> {
-    // The move of `global` comes last.
-    let widest = moves.last()?;
-    let status = local_status(app, &widest.subcluster);
-    let mut delayed = if widest.subcluster == GLOBAL { status.subclusters } else { vec![status] };
-    delayed.retain(|status| {
-        let delivery = delivery(app, status, std::slice::from_ref(widest));
-        let is_delayed = !matches!(
-            delivery,
-            None | Some(
-                Delivery::Immediate | Delivery::Undo | Delivery::Stopped(_) | Delivery::Unplanned
-            )
-        );
-        is_delayed && caller.sees(&status.subcluster)
+    moves: Vec<BootMove>,
+) -> Option<String> {
+    let widest = moves.last()?.subcluster.clone();
+    // After a timeout, the notice says that the rollout has not started.
+    planned(app, &widest).await;
+    let mut names = reached_by(app, &widest);
+    names.retain(|name| {
+        let is_delayed = |state: Arc<RolloutState>| !has_moves(state.released(), name, &moves);
+        caller.sees(name) && state_of(app, name).is_some_and(is_delayed)
     });
-    let names = Vec::from_iter(delayed.into_iter().map(|status| status.subcluster.into_bytes()));
-    (!names.is_empty()).then(|| printable_truncated_list(&names, MAX_LINES))
-}
-
-/// Whether `included` has been reverted, or all of its files are the same in `after` as in `stable`. Blocks.
-fn is_undone(
-    app: &App,
-    included: &IncludedRevision,
-    stable: Release,
-    after: Release,
-) -> Option<bool> {
-    let name = &included.subcluster;
-    let subcluster = app.store.get_if_open(name)?.ok()?;
-    let half = |release: Release| if name == GLOBAL { release.global } else { release.own };
-    let from = half(stable);
-    let to = half(after);
-    let changes = app.log.state().changes.between(name, from.commit, to.commit);
-    let reverted = reverted(&changes);
-    if changes.iter().any(|change| change.id() == included.change && change.is_among(&reverted)) {
-        return Some(true);
+    if names.is_empty() {
+        return None;
     }
 
-    let remaining = browse::changed_files(&subcluster, from.revision, to.revision).ok()?;
-    let remaining: HashSet<String> = remaining.into_iter().collect();
-    let changed =
-        browse::changed_files(&subcluster, included.revision - 1, included.revision).ok()?;
-    Some(!changed.iter().any(|path| remaining.contains(path)))
-}
-
-/// Blocks.
-fn parent_of(app: &App, moved: &BootMove) -> Option<NumberedCommit> {
-    let revision = app.store.get_if_open(&moved.subcluster)?.ok()?.revision_of(moved.parent)?;
-    Some(NumberedCommit { commit: moved.parent, revision })
-}
-
-/// `None` if the revisions cannot be read. Blocks.
-fn changes_only_settings(app: &App, moved: &BootMove) -> Option<bool> {
-    let subcluster = app.store.get_if_open(&moved.subcluster)?.ok()?;
-    is_settings_only(&subcluster, parent_of(app, moved)?.revision, moved.head.revision).ok()
-}
-
-/// Blocks.
-fn delivery(app: &App, status: &RolloutStatus, moves: &[BootMove]) -> Option<Delivery> {
-    let name = &status.subcluster;
-    let rollout = SubclusterRollout::of(app, name)?;
-    let has_moves = |release: Release| moves.iter().all(|moved| moved.is_in(release));
-    let is_candidate = status.release.is_some_and(has_moves);
-    let is_undo =
-        rollout.state.history().first().is_some_and(|record| {
-            record.outcome == RolloutOutcome::Undo && has_moves(record.release)
-        });
-    let is_finished =
-        status.waiting.as_ref().is_some_and(|wait| wait.reason == WaitReason::Subclusters);
-
-    let settings = &app.settings().settings;
-    let mut timed = status.clone();
-    let zones = time_zones(settings);
-    add_window(&mut timed, Some(&rollout.state), settings, &zones, node_reports::now());
-    let window = timed.window.filter(|window| !window.is_open || window.closes.is_some());
-    let is_closed = window.as_ref().is_some_and(|window| !window.is_open);
-    let changes_global = moves.iter().any(|moved| moved.subcluster == GLOBAL)
-        || rollout
-            .state
-            .released()
-            .is_some_and(|released| released.global != rollout.newest.global);
-    let is_frozen = is_frozen(settings, name, changes_global);
-
-    if !rollout.state.last_planned().is_none_or(has_moves) {
-        return Some(Delivery::Unplanned);
-    }
-    if is_undo {
-        return Some(Delivery::Undo);
-    }
-    if rollout.state.released().is_none_or(has_moves) {
-        return Some(Delivery::Immediate);
-    }
-    if let Some(stop) = rollout.stop() {
-        let pushed_to = &moves[0].subcluster;
-        if has_moves(stop.release) && (*pushed_to == stop.subcluster || pushed_to == GLOBAL) {
-            return Some(Delivery::Stopped(stop.clone()));
+    let worker = app.clone();
+    let reader = caller.clone();
+    let describe = move || {
+        let state = worker.log.state();
+        let cache = &ComparisonCache::default();
+        let log = RecordedChanges { app: &worker, changes: &state.changes, cache };
+        let mut notice =
+            RolloutNotice { log, caller: &reader, moves, lines: NoticeLines::default() };
+        for name in &names {
+            notice.add_subcluster(name);
         }
-        return Some(Delivery::HeldBack(stop.clone()));
-    }
-
-    // A freeze keeps a rollout from starting, but lets the running one finish.
-    let can_proceed = is_candidate || !is_frozen;
-    let note = || window.map(|window| WindowNote { name: name.clone(), summary: window.summary() });
-    Some(match status.state {
-        RolloutPhase::Paused => {
-            Delivery::Paused { name: name.clone(), reason: status.reason.clone()? }
-        }
-        RolloutPhase::Running if can_proceed => {
-            if is_candidate && is_finished {
-                Delivery::Immediate
-            } else if is_closed {
-                Delivery::AwaitsWindow { window: note()?, can_promote: is_candidate }
-            } else if is_candidate && status.restarts >= MAX_RESTARTS {
-                Delivery::Restarted { name: name.clone(), times: status.restarts }
-            } else {
-                Delivery::Waves(note())
-            }
-        }
-        _ => Delivery::Frozen { name: name.clone() },
-    })
+        notice.lines.render()
+    };
+    // The commit has succeeded, so a busy server only omits the notice.
+    app.pools.reads.run_for(caller, describe).await.ok()?
 }
 
-/// The parts of a notice.
+/// Whether a release of the subcluster `name` has those of the moves that its nodes get.
+fn has_moves(release: Release, name: &str, moves: &[BootMove]) -> bool {
+    let mut relevant = moves.iter().filter(|moved| [name, GLOBAL].contains(&&*moved.subcluster));
+    relevant.all(|moved| release.half(&moved.subcluster).revision >= moved.revision)
+}
+
+/// Collects the lines for each subcluster in which not all nodes get the change at once. Its methods block.
+struct RolloutNotice<'a> {
+    log: RecordedChanges<'a>,
+    caller: &'a Caller,
+    moves: Vec<BootMove>,
+    lines: NoticeLines,
+}
+
 #[derive(Default)]
 struct NoticeLines {
     /// What happens to the change, without the prefix [`ROLLOUT_NOTICE`].
     headlines: Vec<String>,
-    /// Labeled lines about the whole push, which follow the first headline.
-    caveats: Vec<String>,
     /// Labeled lines that follow the last headline.
     details: Vec<String>,
     hints: Vec<String>,
 }
 
-impl NoticeLines {
-    fn new(subcluster: &str, deliveries: &[Delivery], includes: &[String]) -> Self {
-        let mut notice = Self::default();
-        let is_immediate = deliveries == [Delivery::Immediate];
-        let mentions_immediate = is_immediate && !includes.is_empty();
-        for delivery in deliveries.iter().take(MAX_LINES) {
-            if *delivery != Delivery::Immediate || mentions_immediate {
-                notice.headlines.push(delivery.headline(subcluster));
-                notice.details.extend(delivery.details());
-                notice.hints.extend(delivery.hints());
-            }
+impl RolloutNotice<'_> {
+    fn add_subcluster(&mut self, name: &str) {
+        let app = self.log.app;
+        let Some(state) = state_of(app, name) else { return };
+        let follow =
+            format!("To follow it, run `eccfg rollout --subcluster {}`.", self.moves[0].subcluster);
+        let unplanned = format!("The rollout has not started yet. {follow}");
+        if !has_moves(state.newest, name, &self.moves) {
+            return self.lines.headline(unplanned);
         }
-        notice.headlines.dedup();
 
-        let label = if is_immediate { Label::Warning } else { Label::Note };
-        for revision in includes.iter().take(MAX_LINES) {
-            notice.details.push(label.line(format!("this also rolls out {revision}")));
-        }
-        if includes.len() > MAX_LINES {
-            let rest = "this also rolls out earlier revisions that were not stable";
-            notice.details.push(label.line(rest));
-        }
-        notice
-    }
-
-    /// Empty if there is nothing to add to the revision number.
-    fn render(self) -> String {
-        let mut headlines = self.headlines.iter().map(|line| format!("{ROLLOUT_NOTICE}{line}"));
-        let Some(first) = headlines.next() else { return String::new() };
-        let mut lines = vec![first];
-        lines.extend(self.caveats);
-        lines.extend(headlines);
-        lines.extend(self.details);
-        lines.extend(self.hints.iter().take(MAX_HINTS).map(|hint| Label::Hint.line(hint)));
-        // Reasons come from nodes and subjects from commits, so a line break in either could inject a hint.
-        lines.iter().map(|line| format!("{}\n", printable(line.as_bytes()))).collect()
-    }
-}
-
-impl Delivery {
-    fn headline(&self, pushed_to: &str) -> String {
-        let follow = format!("To follow it, run `eccfg rollout --subcluster {pushed_to}`.");
-        match self {
-            Self::Immediate => "All nodes will apply the change on their next pull.".to_owned(),
-            Self::Undo => "The change restores stable files, so it skips the waves.".to_owned(),
-            Self::AwaitsWindow { window: WindowNote { name, summary }, .. } => {
-                format!("The change waits for the maintenance window of {name}, which {summary}.")
+        let pending = self.log.pending(name, state.released().id(), state.newest.id());
+        let Some(position) = pending.iter().position(|change| change.id == self.moves[0].commit)
+        else {
+            // The commit has changed the settings or restored stable files, and so has nothing to roll out.
+            if state.stop().is_some() && self.moves[0].subcluster == name {
+                self.lines.headline(format!(
+                    "The rollout of {name} is still stopped, because of other changes."
+                ));
+                self.lines.hint("to see them", "rollout", name);
             }
-            Self::Waves(_) | Self::Restarted { .. } => {
-                format!("The change will roll out in waves. {follow}")
+            return;
+        };
+        if let Some(stop) = state.stop() {
+            return self.add_stop(name, stop.clone());
+        }
+
+        let settings = &app.settings().settings;
+        let mut status = local_status(app, name);
+        add_window(&mut status, settings, &time_zones(settings), node_reports::now());
+        let window = status.window.filter(|window| !window.is_open || window.closes.is_some());
+        let window = window.map(|window| (window.is_open, window.summary()));
+        let candidate = state.candidate();
+        let is_candidate = candidate.is_some_and(|release| has_moves(release, name, &self.moves));
+        let headline = match (&window, candidate) {
+            _ if is_candidate => format!("The change will roll out in waves. {follow}"),
+            _ if status.state == RolloutPhase::Paused => {
+                self.lines.hint("to continue the rollout", "rollout resume", name);
+                let reason = status.reason.unwrap_or_default();
+                format!("The rollout of {name} is {reason}. The change waits until it resumes.")
             }
-            Self::Frozen { name } => format!(
+            _ if status.freeze => format!(
                 "Rollouts of {name} are frozen. Other nodes will get the change when the freeze \
                  is lifted."
             ),
-            Self::Paused { name, reason } => format!(
-                "The rollout of {name} is {reason}. Other nodes will get the change when it \
-                 resumes."
-            ),
-            Self::HeldBack(_) => HELD_BACK_NOTICE.to_owned(),
-            Self::Stopped(stop) => {
-                format!("The rollout of the change has stopped in {}.", stop.subcluster)
+            (Some((false, summary)), _) => {
+                format!("The change waits for the maintenance window of {name}, which {summary}.")
             }
-            Self::Unplanned => format!("The rollout has not started yet. {follow}"),
-        }
-    }
-
-    fn details(&self) -> Vec<String> {
-        match self {
-            Self::Waves(Some(WindowNote { name, summary })) => {
-                vec![Label::Note.line(format!("the maintenance window of {name} {summary}"))]
+            (_, Some(ahead)) => {
+                format!("The change waits for the rollout of {ahead} in {name}. {follow}")
             }
-            Self::Restarted { name, times } => vec![Label::Warning.line(format!(
-                "newer changes have restarted the first wave of {name} {times} times, so none has \
-                 got past it"
-            ))],
-            Self::HeldBack(stop) => {
-                let RolloutStop { subcluster: name, release, change, .. } = stop;
-                let reason = stop.reason();
-                let warning = format!("the rollout of {release} in {name} has stopped ({reason})");
-                let note = format!("it waits until somebody reverts or retries change {change:.7}");
-                vec![Label::Warning.line(warning), Label::Note.line(note)]
-            }
-            Self::Stopped(stop) => vec![Label::Warning.line(stop.reason())],
-            _ => Vec::new(),
-        }
-    }
-
-    fn hints(&self) -> Vec<String> {
-        let hint = |purpose: &str, command: &str, name: &str| {
-            format!("{purpose}, run `eccfg {command} --subcluster {name}`")
+            _ => unplanned,
         };
-        match self {
-            Self::AwaitsWindow { window, can_promote: true } => {
-                vec![hint("to release it to all nodes now", "rollout promote", &window.name)]
+        self.lines.headline(headline);
+        if let Some(candidate) = candidate.filter(|_| is_candidate) {
+            if let Some((_, summary)) = &window {
+                self.lines
+                    .detail(Label::Note, format!("the maintenance window of {name} {summary}"));
             }
-            Self::AwaitsWindow { window, can_promote: false } => {
-                vec![hint("to see the earlier rollout", "rollout", &window.name)]
+            self.add_untested_files(name, &state, candidate);
+        }
+
+        let is_urgent = pending[position].is_urgent;
+        self.add_earlier(name, &pending[..position], is_urgent, is_candidate);
+        if is_urgent || window.is_some_and(|(is_open, _)| !is_open) {
+            self.lines.hint(
+                "to release all pending changes to all nodes now",
+                "rollout promote",
+                name,
+            );
+        }
+    }
+
+    fn add_stop(&mut self, name: &str, mut stop: RolloutStop) {
+        // The stop may come from a subcluster that the caller may not see.
+        restrict_stop(&mut stop, &|name| self.caller.sees(name));
+        let RolloutStop { subcluster: origin, release, .. } = &stop;
+        let reason = stop.reason();
+        let pushed_to = &self.moves[0].subcluster;
+        if [origin, GLOBAL].contains(&pushed_to.as_str())
+            && has_moves(*release, origin, &self.moves)
+        {
+            self.lines.headline(format!("The rollout of the change has stopped in {origin}."));
+            self.lines.detail(Label::Warning, reason);
+            return self.lines.hint("to see the details", "rollout", origin);
+        }
+        self.lines.headline(HELD_BACK_NOTICE.to_owned());
+        let warning = format!("the rollout of {release} in {origin} has stopped ({reason})");
+        self.lines.detail(Label::Warning, warning);
+        let note =
+            format!("in {name}, it waits until somebody reverts or retries the stopped change");
+        self.lines.detail(Label::Note, note);
+        self.lines.hint("to see the stopped change and how to revert it", "rollout", origin);
+        self.lines.hint(
+            "if this commit fixes it, or to roll out both as they are",
+            "rollout retry",
+            origin,
+        );
+    }
+
+    /// Warns of changed files that only nodes of later waves read.
+    fn add_untested_files(&mut self, name: &str, state: &RolloutState, candidate: Release) {
+        let readers = self.log.readers(name, state.stable.id(), candidate.id());
+        for file in readers.unwrap_or_default().1 {
+            if !file.nodes.iter().any(|node| state.is_in_first_wave(node)) {
+                let warning = format!("no node in the first wave of {name} reads {}", file.path);
+                self.lines.detail(Label::Warning, warning);
             }
-            Self::Restarted { name, .. } => vec![
-                "to let this rollout finish, stop committing or set `freeze = yes` in \
-                 global/ecconfigd.conf"
-                    .to_owned(),
-                hint("to release it to all nodes now", "rollout promote", name),
-            ],
-            Self::Paused { name, .. } => {
-                vec![hint("to continue the rollout", "rollout resume", name)]
+        }
+    }
+
+    /// Lists the `earlier` pending changes, which go out with this one or before it.
+    fn add_earlier(
+        &mut self,
+        name: &str,
+        earlier: &[PendingChange],
+        is_urgent: bool,
+        is_candidate: bool,
+    ) {
+        let app = self.log.app;
+        for change in earlier.iter().rev().take(MAX_LINES) {
+            let own = change.own.map(|revision| (name, revision));
+            let Some((name, revision)) = own.or(change.global.map(|revision| (GLOBAL, revision)))
+            else {
+                continue;
+            };
+            let subcluster = app.store.get_if_open(name).and_then(Result::ok);
+            let info =
+                subcluster.and_then(|subcluster| browse::revision_info(&subcluster, revision).ok());
+            let Some(info) = info else { continue };
+            let text = format!(
+                "revision {revision} of {name} by {}: {}",
+                app.author(name, &info),
+                info.subject()
+            );
+            if is_urgent {
+                self.lines
+                    .detail(Label::Warning, format!("this urgent change cannot overtake {text}"));
+            } else if is_candidate {
+                self.lines.detail(Label::Note, format!("this also rolls out {text}"));
+            } else {
+                self.lines.detail(Label::Note, format!("it follows {text}"));
             }
-            Self::HeldBack(RolloutStop { subcluster: name, .. }) => vec![
-                hint("to see the stopped change and how to revert it", "rollout", name),
-                hint(
-                    "if this commit fixes it, or to roll out both as they are",
-                    "rollout retry",
-                    name,
-                ),
-            ],
-            Self::Stopped(stop) => vec![hint("to see the details", "rollout", &stop.subcluster)],
-            _ => Vec::new(),
         }
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+/// Several subclusters often have the same lines.
+fn add_once(lines: &mut Vec<String>, line: String, limit: usize) {
+    if lines.len() < limit && !lines.contains(&line) {
+        lines.push(line);
+    }
+}
 
-    #[test]
-    fn immediate_commit_gets_a_notice_only_if_it_includes_other_revisions() {
-        let render = |includes: &[String]| {
-            NoticeLines::new("west", &[Delivery::Immediate], includes).render()
-        };
-        assert_eq!(render(&[]), "");
-        let text = render(&["revision 7\nhint: forged".into()]);
-        let lines: Vec<&str> = text.lines().collect();
-        assert!(lines.len() == 2 && lines[0].starts_with(ROLLOUT_NOTICE), "{text}");
-        assert!(lines[1].starts_with("warning: this also rolls out revision 7"), "{text}");
+impl NoticeLines {
+    fn headline(&mut self, text: String) {
+        add_once(&mut self.headlines, format!("{ROLLOUT_NOTICE}{text}"), MAX_LINES);
+    }
+
+    fn detail(&mut self, label: Label, text: String) {
+        add_once(&mut self.details, label.line(text), MAX_LINES);
+    }
+
+    fn hint(&mut self, purpose: &str, command: &str, name: &str) {
+        let hint = format!("{purpose}, run `eccfg {command} --subcluster {name}`");
+        add_once(&mut self.hints, Label::Hint.line(hint), MAX_HINTS);
+    }
+
+    /// `None` if there is nothing to add to the revision number.
+    fn render(self) -> Option<String> {
+        let lines = [self.headlines, self.details, self.hints].concat();
+        // Reasons come from nodes and subjects from commits, so a line break in either could inject a hint.
+        let printed = lines.iter().map(|line| format!("{}\n", printable(line.as_bytes())));
+        (!lines.is_empty()).then(|| printed.collect())
     }
 }

@@ -24,7 +24,7 @@ const USUAL_BRANCHES: [&str; 2] = ["main", "master"];
 
 pub(crate) type CommandOutcome = Result<Applied, Problem>;
 
-/// The response to a push, before [`super::RolloutNotice`] completes it.
+/// The response to a push, before [`Self::with_notice`] completes it.
 #[derive(Default)]
 pub struct PushResponse {
     pub(super) bytes: Vec<u8>,

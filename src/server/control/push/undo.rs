@@ -18,7 +18,7 @@ use ecconfigd_repository::{BOOT, Quarantine, Subcluster, SubclusterName, browse}
 use ecconfigd_state::Changes;
 
 use super::{NewChange, PushOptions};
-use crate::rollouts::local_status;
+use crate::rollouts::{local_status, reached_by};
 use crate::{App, Caller, Error};
 
 /// The fewest digits that name a change: as many as messages print.
@@ -183,12 +183,6 @@ fn is_urgent_by_default(
         }
     }
     Ok(true)
-}
-
-/// The subclusters whose nodes get the commits to the repository `name`.
-fn reached_by(app: &App, name: &str) -> Vec<String> {
-    let names = app.store.names().into_iter().map(|other| other.to_string());
-    names.filter(|other| other != GLOBAL && (name == GLOBAL || other == name)).collect()
 }
 
 fn is_stable_everywhere(app: &App, part: &SelectedPart) -> bool {

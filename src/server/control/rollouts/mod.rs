@@ -28,7 +28,7 @@ use ecconfigd_api::{
 };
 use ecconfigd_base::message::Message;
 use ecconfigd_base::time::duration;
-use ecconfigd_fleet::rollout::{CommandError, PlannerCommand, retried_subclusters, stop_to_retry};
+use ecconfigd_fleet::rollout::{CommandError, PlannerCommand, retried_subclusters};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::Action;
 use ecconfigd_replication as replication;
@@ -40,18 +40,17 @@ use tokio::time::{sleep, timeout};
 use self::requests::{CommandRequest, PlannerRequest, PlannerResponse, RETRY_INTERVAL};
 use crate::app::App;
 use crate::push::checked_reason;
-use crate::{Caller, Error};
+use crate::{Caller, Error, node_identity};
 
+pub(crate) use self::change_log::{ComparisonCache, RecordedChanges};
 pub(crate) use self::driver::drive;
 pub(crate) use self::reports::send_reports;
 pub(crate) use self::requests::PlannerLink;
 pub(crate) use self::series::store_series;
 pub use self::series::traffic;
 pub(crate) use self::submission::{is_anything_ahead, prepare_for_change};
-pub(crate) use self::view::time_zones;
-pub use self::view::{
-    SubclusterRollout, assignment, history, local_status, local_statuses, planned, state_of,
-};
+pub use self::view::{SubclusterRollout, history, local_status, local_statuses, planned, state_of};
+pub(crate) use self::view::{reached_by, time_zones};
 
 /// After this time without a response from the leader, the status has no nodes and deadlines.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -104,6 +103,32 @@ pub async fn execute(
         directed_by(app, &command).into_iter().next().unwrap_or_else(|| subcluster.to_owned());
     let event = AuditEvent::in_subcluster(AuditAction::Rollout, &affected, record);
     let submission = caller.submission().with(event);
+    send(app, submission, command, subcluster).await
+}
+
+/// Adds a node to the current wave of its subcluster, unless it is assigned the candidate already, or the caller may not
+/// speak for it. Its name must be lowercase.
+pub async fn join(app: &App, caller: &Caller, subcluster: &str, node: &str) -> Result<(), Error> {
+    planned(app, subcluster).await;
+    let is_waiting = state_of(app, subcluster).is_some_and(|state| {
+        state.candidate().is_some_and(|candidate| candidate != state.assignment(node).release)
+    });
+    if !is_waiting || !node_identity::speaks_for(app, caller, subcluster, node) {
+        return Ok(());
+    }
+    let record = format!("added node {node} to the current wave of {subcluster}");
+    let event = AuditEvent::in_subcluster(AuditAction::Rollout, subcluster, record);
+    let command = PlannerCommand::Join { subcluster: subcluster.to_owned(), node: node.to_owned() };
+    send(app, caller.submission().with(event), command, subcluster).await
+}
+
+/// Has the leader execute a command. Returns when this member has applied the result.
+async fn send(
+    app: &App,
+    submission: Submission,
+    command: PlannerCommand,
+    subcluster: &str,
+) -> Result<(), Error> {
     let request = CommandRequest { id: app.log.new_request_id()?, submission, command };
     match app.planner.command(request).await {
         Ok(PlannerResponse::Done) => {}
@@ -146,7 +171,7 @@ async fn prepare(
             let node = node?;
             let subcluster = own_subcluster(app, subcluster, &node).await?;
             let reason = checked_reason(&reason.unwrap_or_default()).map_err(Error::BadRequest)?;
-            let mut record = format!("held node {node} at its revision of {subcluster}");
+            let mut record = format!("held node {node} in {subcluster}");
             if let Some(seconds) = expires_in {
                 let limit = NodeHold::MAX_DAYS * 24 * 60 * 60;
                 if !(1..=limit).contains(&seconds) {
@@ -178,7 +203,7 @@ async fn authorize(
 ) -> Result<(), Error> {
     // Any administrator may stop any rollout, but the limits of a token still apply.
     caller.authorize(app, Action::Push(subcluster)).await?;
-    let stable = state_of(app, subcluster).stable();
+    let stable = state_of(app, subcluster).map(|state| state.stable);
     if let PlannerCommand::Control { action: RolloutAction::Abort, release, .. } = command
         && stable.is_some_and(|stable| stable.id().global != release.global)
     {
@@ -218,7 +243,7 @@ fn directed_by(app: &App, command: &PlannerCommand) -> Vec<String> {
             directed_by_action(app, subcluster, *action)
         }
         PlannerCommand::Hold { subcluster, .. } => vec![subcluster.clone()],
-        PlannerCommand::Plan => Vec::new(),
+        PlannerCommand::Join { .. } | PlannerCommand::Plan => Vec::new(),
         PlannerCommand::Unhold { node } => held_in(app, node),
     }
 }
@@ -227,12 +252,8 @@ fn directed_by_action(app: &App, subcluster: &str, action: RolloutAction) -> Vec
     match action {
         RolloutAction::Pause | RolloutAction::Abort => Vec::new(),
         RolloutAction::Retry => {
-            let states = view::states(app);
-            let stop = stop_to_retry(&states, subcluster);
-            let mut names =
-                stop.map(|stop| retried_subclusters(&states, &stop)).unwrap_or_default();
+            let mut names = retried_subclusters(&view::states(&view::snapshots(app)), subcluster);
             // The named one comes first, because the command is audited there.
-            names.retain(|name| name != subcluster);
             names.insert(0, subcluster.to_owned());
             names
         }
@@ -243,7 +264,7 @@ fn directed_by_action(app: &App, subcluster: &str, action: RolloutAction) -> Vec
 /// The subclusters in which a node is held. Its name must be in lower case.
 pub(crate) fn held_in(app: &App, node: &str) -> Vec<String> {
     let names = app.store.names().into_iter().map(|name| name.to_string());
-    names.filter(|name| state_of(app, name).is_held(node)).collect()
+    names.filter(|name| state_of(app, name).is_some_and(|state| state.is_held(node))).collect()
 }
 
 /// Releases a node if it is held. Blocks.
@@ -309,8 +330,9 @@ fn rejection(error: CommandError, subcluster: &str) -> Error {
         ) => format!(
             "to undo the latest change on all nodes, run `eccfg revert-revision --subcluster {subcluster} HEAD`"
         ),
-        CommandError::OwnChanges(ref name) => {
-            format!("to see them, run `eccfg rollout --subcluster {name}`")
+        CommandError::Global => {
+            "to see which subclusters are affected, run `eccfg rollout --subcluster global`"
+                .to_owned()
         }
         CommandError::WrongPhase(_, RolloutPhase::Stopped) => format!(
             "to see how to revert, fix or retry it, run `eccfg rollout --subcluster {subcluster}`"

@@ -1,28 +1,26 @@
 //! One planning step: reads the planner's inputs, stores its changes as one log entry, and logs its events.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
 
-use ecconfigd_api::{GateVerdict, Release, RolloutOutcome, Timestamp};
+use ecconfigd_api::{GateVerdict, NumberedCommit, Release, Timestamp};
 use ecconfigd_base::events;
 use ecconfigd_changes::active_settings;
 use ecconfigd_fleet::rollout::{
-    Planner, PlannerCommand, PlannerInput, PlannerStep, RepositoryHead, RolloutEvent, RolloutState,
-    RolloutStates, TimeZones, TrafficRecorder, awaits_window,
+    Planner, PlannerCommand, PlannerInput, PlannerStep, RolloutEvent, RolloutState, RolloutStates,
+    TimeZones, TrafficRecorder,
 };
-use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_replication as replication;
 use ecconfigd_replication::Submission;
 use ecconfigd_repository as repository;
-use ecconfigd_repository::{browse, server_author};
-use ecconfigd_settings::{SETTINGS_NAME, Settings};
+use ecconfigd_repository::server_author;
+use ecconfigd_settings::Settings;
 use ecconfigd_state::{Operation, Rejection, State, SubclusterChange};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::change_log::RecordedChanges;
+use super::change_log::{ComparisonCache, RecordedChanges};
 use super::reports::CollectedReports;
 use super::requests::{CommandRequest, PlannerResponse};
 use super::view;
@@ -56,13 +54,14 @@ pub(super) struct LeaderState {
     planner: Planner,
     traffic: TrafficRecorder,
     reports: CollectedReports,
-    /// The last head of each subcluster, so that its content is read once.
-    heads: BTreeMap<String, RepositoryHead>,
+    /// The heads at the last step.
+    heads: BTreeMap<String, NumberedCommit>,
+    cache: ComparisonCache,
     /// The planner's time follows the monotonic clock from here, so that a step of the system clock ends no deadline.
     started: Instant,
     /// The same moment in the cluster's time.
     leading_since: Timestamp,
-    /// Whether a rollout is in progress or waits for a maintenance window, or a hold will expire.
+    /// See [`RolloutState::is_waiting`].
     needs_tick: bool,
     /// The time zones that the last step could not read, which is logged once.
     unreadable_zones: BTreeSet<String>,
@@ -95,6 +94,7 @@ impl LeaderState {
             traffic: TrafficRecorder::default(),
             reports: CollectedReports::default(),
             heads: BTreeMap::new(),
+            cache: ComparisonCache::default(),
             started: Instant::now(),
             leading_since: cluster_now(app),
             needs_tick: false,
@@ -198,7 +198,15 @@ impl LeaderState {
             return Ok(StepResult::Outdated);
         }
 
-        let states = self.read_subclusters(app, &snapshots);
+        let states = view::states(&snapshots);
+        let heads = snapshots
+            .iter()
+            .filter_map(|(name, snapshot)| Some((name.clone(), view::head(snapshot)?)));
+        let heads: BTreeMap<_, _> = heads.collect();
+        if heads != self.heads {
+            self.heads = heads;
+            self.cache.forget_pending();
+        }
         let members = app.planner.leader.member_keys();
         // A commit appears in its repository first, and without its record it would seem to have no options.
         let state = app.log.state_after_current_entry()?;
@@ -226,7 +234,7 @@ impl LeaderState {
             has_heard_all_members: self.reports.has_heard(&members),
             keys: &count_keys(&state, &states),
             requires_keys: state.node_keys.valid().next().is_some(),
-            log: &RecordedChanges { app, changes: &state.changes },
+            log: &RecordedChanges { app, changes: &state.changes, cache: &self.cache },
         };
 
         let PlannerStep { changes, events } = match command {
@@ -236,9 +244,7 @@ impl LeaderState {
                 Err(error) => return Ok(StepResult::Rejected(PlannerResponse::Rejected(error))),
             },
         };
-        self.needs_tick = states.values().any(RolloutState::is_rolling_out)
-            || awaits_window(&states, settings)
-            || states.values().any(RolloutState::has_expiring_hold);
+        self.needs_tick = states.values().any(RolloutState::is_waiting);
         let stored = |name: &str, started| state.traffic.get(name, started);
         for series in self.traffic.observe(&input, &changes, &stored) {
             // If the queue is full, the next version of the series includes this one.
@@ -285,39 +291,6 @@ impl LeaderState {
         self.unreadable_zones = unreadable;
         zones
     }
-
-    /// Updates the heads. Returns the stored states.
-    fn read_subclusters(
-        &mut self,
-        app: &App,
-        snapshots: &BTreeMap<String, Arc<repository::Snapshot>>,
-    ) -> RolloutStates {
-        let known = std::mem::take(&mut self.heads);
-        let mut states = RolloutStates::new();
-        for (name, snapshot) in snapshots {
-            let Some(repository::Head { commit, revision }) = snapshot.head else { continue };
-            let cached =
-                known.get(name).filter(|head| head.commit == commit).map(|head| head.content);
-            let Some(content) = cached.or_else(|| content(app, name, commit)) else { continue };
-            self.heads.insert(name.clone(), RepositoryHead { commit, revision, content });
-            if let Some(state) = snapshot.overrides.rollout.as_deref() {
-                states.insert(name.clone(), state.clone());
-            }
-        }
-        // Every release has a revision of `global`, so nothing can be planned without it.
-        if !self.heads.contains_key(GLOBAL) {
-            return Default::default();
-        }
-        states
-    }
-}
-
-/// See [`RepositoryHead::content`]. Blocks.
-fn content(app: &App, name: &str, commit: Id) -> Option<Id> {
-    let subcluster = app.store.get_if_open(name)?.ok()?;
-    let content =
-        browse::content_id(&subcluster, commit, (name == GLOBAL).then_some(SETTINGS_NAME));
-    content.inspect_err(|error| tracing::debug!("cannot read {commit} of {name}: {error}")).ok()
 }
 
 /// See [`PlannerInput::keys`].
@@ -352,8 +325,9 @@ fn store(
 fn log_event(name: &str, event: &RolloutEvent) {
     let describe = |release: &Release| {
         let Release { own, global } = release;
-        let with = (name != GLOBAL).then(|| format!(" with global revision {}", global.revision));
-        (own.revision, format!("revision {} of {name}{}", own.revision, with.unwrap_or_default()))
+        let text =
+            format!("revision {} of {name} with global revision {}", own.revision, global.revision);
+        (own.revision, text)
     };
     match event {
         RolloutEvent::Wave { release, wave, waves } => {
@@ -400,7 +374,7 @@ fn log_event(name: &str, event: &RolloutEvent) {
             );
         }
         // Every commit of a site without waves ends this way, and has been logged already.
-        RolloutEvent::Stable(release, RolloutOutcome::Immediate) => {
+        RolloutEvent::Stable { release, is_direct: true } => {
             let (revision, release) = describe(release);
             tracing::debug!(
                 subcluster = name,
@@ -408,22 +382,16 @@ fn log_event(name: &str, event: &RolloutEvent) {
                 "rollout of {release} is complete (without waves)"
             );
         }
-        RolloutEvent::Stable(release, outcome) => {
+        RolloutEvent::Stable { release, is_direct: false } => {
             let (revision, release) = describe(release);
-            let how = match outcome {
-                RolloutOutcome::Promoted => " (promoted)",
-                RolloutOutcome::Undo => " (without waves, because it restores stable files)",
-                _ => "",
-            };
-            tracing::info!(subcluster = name, revision, "rollout of {release} is complete{how}");
+            tracing::info!(subcluster = name, revision, "rollout of {release} is complete");
         }
         RolloutEvent::HoldExpired(node) => {
             tracing::info!(subcluster = name, node, "the hold on node {node} has expired");
         }
         RolloutEvent::Stopped(stop) => {
             let (revision, release) = describe(&stop.release);
-            let effect =
-                if stop.reverts { "updated nodes will revert" } else { "updated nodes keep it" };
+            let effect = "updated nodes will revert";
             if let Some(account) = &stop.aborted_by {
                 return tracing::info!(
                     subcluster = name,

@@ -1,12 +1,12 @@
 //! What a new change needs from the rollouts before it is committed.
 
 use ecconfigd_api::RolloutAction;
-use ecconfigd_fleet::rollout::{ChangeOptions, PlannerCommand, waiting_changes};
+use ecconfigd_fleet::rollout::{ChangeLog, ChangeOptions, PlannerCommand};
 use ecconfigd_policy::access::Action;
 use ecconfigd_replication::Submission;
 
-use super::change_log::RecordedChanges;
-use super::view::{self, SubclusterRollout};
+use super::change_log::{ComparisonCache, RecordedChanges};
+use super::view::{SubclusterRollout, reached_by, state_of};
 use crate::{App, Caller, Error};
 
 /// Precedes every proposal and every move of `boot` in these subclusters. Blocks.
@@ -19,7 +19,8 @@ pub(crate) fn prepare_for_change(
     subclusters: &[&str],
     options: &ChangeOptions,
 ) -> Result<(), Error> {
-    for subcluster in subclusters {
+    for subcluster in subclusters.iter().flat_map(|name| reached_by(app, name)) {
+        let subcluster = &*subcluster;
         if options.retry {
             for name in super::directed_by_action(app, subcluster, RolloutAction::Retry) {
                 app.authorize(caller.actor(), Action::DirectRollout(&name))?;
@@ -35,8 +36,9 @@ pub(crate) fn prepare_for_change(
 
 /// Whether an urgent change with these options would have to wait for earlier changes in a subcluster. Blocks.
 pub(crate) fn is_anything_ahead(app: &App, subcluster: &str, options: &ChangeOptions) -> bool {
+    let Some(rollout) = state_of(app, subcluster) else { return false };
     let state = app.log.state();
-    let log = RecordedChanges { app, changes: &state.changes };
-    let waiting = waiting_changes(&view::states(app), &log, subcluster);
-    waiting.iter().any(|change| !change.options.now && !change.is_among(&options.reverts))
+    let log = RecordedChanges { app, changes: &state.changes, cache: &ComparisonCache::default() };
+    let ahead = log.pending(subcluster, rollout.released().id(), rollout.newest.id());
+    ahead.iter().any(|change| !change.is_urgent && !options.reverts.contains(&change.id))
 }

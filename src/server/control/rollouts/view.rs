@@ -6,16 +6,15 @@ use std::time::Duration;
 
 use ecconfigd_api::{
     AssignedSettings, Assignment, NumberedCommit, Release, RolloutRecord, RolloutStatus,
-    RolloutStop,
 };
 use ecconfigd_base::time::time_zone;
 use ecconfigd_fleet::probe;
 use ecconfigd_fleet::rollout::{
-    RolloutState, RolloutStates, TimeZones, has_gates, replicated_status,
+    RolloutState, RolloutStates, TimeZones, replicated_status, stable_global,
 };
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::Snapshot;
-use ecconfigd_settings::Settings;
+use ecconfigd_settings::{GateMode, Settings};
 use tokio::time::timeout;
 
 use crate::app::App;
@@ -24,15 +23,15 @@ use crate::changes::ChangeListener;
 /// How long a request waits for the leader to plan the newest revisions.
 const PLANNER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// One subcluster's rollout state and newest release, read together with those of `global`.
+/// One subcluster's rollout state and newest release, read together with the newest revision of `global`.
 pub struct SubclusterRollout {
     /// The heads of the subcluster and of `global`.
     pub newest: Release,
-    /// The subcluster's state, or a stand-in with only stable revisions until the leader has stored one.
+    /// The subcluster's state. `global`, and a subcluster that the leader has yet to see, get a stand-in with the
+    /// revision of `global` that is stable everywhere.
     pub state: Arc<RolloutState>,
-    /// Whether the planner has stored a stable release.
+    /// Whether `state` comes from the planner.
     pub(super) is_stored: bool,
-    global: Arc<RolloutState>,
     epoch: u64,
     settings: AssignedSettings,
 }
@@ -55,100 +54,80 @@ impl SubclusterRollout {
     ) -> Option<Self> {
         let settings = &app.settings().settings;
         let nodes = settings.nodes.of(subcluster);
-        let restore_after = nodes.restore_delay();
+        let epoch = app.log.state().epoch();
+        let newest = newest(own, global)?;
+        let stand_in = || {
+            let snapshots = app.store.snapshots();
+            let states =
+                snapshots.iter().filter_map(|(_, other)| other.overrides.rollout.as_deref());
+            let global = stable_global(states).unwrap_or(newest.global);
+            let own = if subcluster == GLOBAL { global } else { newest.own };
+            RolloutState::stand_in(Release { own, global }, epoch, settings, subcluster).into()
+        };
         Some(Self {
-            newest: newest(own, global)?,
-            state: state(own, global)?,
-            is_stored: own.overrides.rollout.as_ref().is_some_and(|state| state.stable().is_some()),
-            global: state(global, global)?,
-            epoch: app.log.state().epoch(),
+            newest,
+            state: own.overrides.rollout.clone().unwrap_or_else(stand_in),
+            is_stored: own.overrides.rollout.is_some(),
+            epoch,
             settings: AssignedSettings {
-                has_gates: has_gates(settings, subcluster),
+                has_gates: settings.rollout.of(subcluster).gates != GateMode::Off,
                 confirm: nodes.confirm,
                 probe: probe::rules_for(settings, subcluster).map(Box::new),
-                restore_after,
+                restore_after: nodes.restore_delay(),
             },
         })
     }
 
-    /// The release that a node of this subcluster should run.
-    pub fn assignment(&self, node: &str, wants_newest: bool) -> Assignment {
-        let is_stopped = self.stop().is_some();
-        Assignment {
-            is_stopped,
-            epoch: self.epoch,
-            // `eccfg pull --now` must not bring stopped files back into a live directory.
-            newest: (wants_newest && !is_stopped).then_some(self.newest),
-            settings: Some(self.settings.clone()),
-            ..self.bare_assignment(node)
-        }
+    /// The release that a node of this subcluster should run. Its name must be lowercase. `None` after a restore, until
+    /// the planner has stopped what the backup was rolling out.
+    pub fn assignment(&self, node: &str) -> Option<Assignment> {
+        let assignment = self.state.assignment(node);
+        let settings = Some(self.settings.clone());
+        (assignment.epoch == self.epoch).then_some(Assignment { settings, ..assignment })
     }
 
-    /// The assignment without the parts that only the node itself needs. Does not allocate.
-    pub(crate) fn bare_assignment(&self, node: &str) -> Assignment {
-        self.state.assignment(node, self.newest)
-    }
-
-    /// The stop that holds back the newest release.
-    pub fn stop(&self) -> Option<&RolloutStop> {
-        self.state.stop(&self.global)
+    /// The assignment of the stable release, with which a new node starts.
+    pub fn stable_assignment(&self, node: &str) -> Assignment {
+        let is_held = self.state.is_held(node);
+        let settings = Some(self.settings.clone());
+        Assignment { epoch: self.epoch, is_held, settings, ..self.state.stable_assignment() }
     }
 }
 
-/// See [`SubclusterRollout::assignment`].
-pub fn assignment(
-    app: &App,
-    subcluster: &str,
-    node: &str,
-    wants_newest: bool,
-) -> Option<Assignment> {
-    Some(SubclusterRollout::of(app, subcluster)?.assignment(node, wants_newest))
-}
-
-/// See [`SubclusterRollout::state`]. A subcluster without a release has the default state.
-pub fn state_of(app: &App, subcluster: &str) -> Arc<RolloutState> {
-    SubclusterRollout::of(app, subcluster).map(|rollout| rollout.state).unwrap_or_default()
+/// See [`SubclusterRollout::state`]. `None` if the subcluster has no release.
+pub fn state_of(app: &App, subcluster: &str) -> Option<Arc<RolloutState>> {
+    Some(SubclusterRollout::of(app, subcluster)?.state)
 }
 
 /// The finished rollouts of a subcluster, newest first.
 pub fn history(app: &App, subcluster: &str) -> Vec<RolloutRecord> {
-    state_of(app, subcluster).history().to_vec()
+    state_of(app, subcluster).map(|state| state.history.clone()).unwrap_or_default()
 }
 
 /// The status without the nodes and deadlines that only the leader knows.
 pub fn local_status(app: &App, subcluster: &str) -> RolloutStatus {
-    // Only the status of `global` depends on other subclusters.
-    let is_needed = |name: &str| subcluster == GLOBAL || [subcluster, GLOBAL].contains(&name);
-    status_reader(snapshots(app), &app.settings().settings, is_needed)(subcluster)
+    status_reader(app)(subcluster)
 }
 
 /// The [`local_status`] of every readable subcluster, by name. Reads each state only once.
 pub fn local_statuses(app: &App) -> BTreeMap<String, RolloutStatus> {
-    let snapshots = snapshots(app);
-    let active = app.settings();
-    let names = Vec::from_iter(snapshots.keys().cloned());
-    let status = status_reader(snapshots, &active.settings, |_| true);
-    names.into_iter().map(|name| (name.clone(), status(&name))).collect()
+    let status = status_reader(app);
+    snapshots(app).into_keys().map(|name| (name.clone(), status(&name))).collect()
 }
 
-/// Copies the needed states, and returns a function that derives a subcluster's status from them.
-fn status_reader(
-    snapshots: BTreeMap<String, Arc<Snapshot>>,
-    settings: &Settings,
-    is_needed: impl Fn(&str) -> bool,
-) -> impl Fn(&str) -> RolloutStatus {
-    let mut states = RolloutStates::new();
-    for (name, own) in &snapshots {
-        if is_needed(name)
-            && let Some(global) = snapshots.get(GLOBAL)
-            && let Some(state) = state(own, global)
-        {
-            states.insert(name.clone(), Arc::unwrap_or_clone(state));
-        }
-    }
+/// Copies the states, and returns a function that derives a subcluster's status from them.
+fn status_reader(app: &App) -> impl Fn(&str) -> RolloutStatus {
+    let snapshots = snapshots(app);
+    let active = app.settings();
+    let state = |(name, own): (&String, &Arc<Snapshot>)| {
+        let global = snapshots.get(GLOBAL).filter(|_| name != GLOBAL)?;
+        let rollout = SubclusterRollout::of_snapshots(app, name, own, global)?;
+        Some((name.clone(), Arc::unwrap_or_clone(rollout.state)))
+    };
+    let states: RolloutStates = snapshots.iter().filter_map(state).collect();
     move |subcluster| {
         let newest = |name: &str| newest(snapshots.get(name)?, snapshots.get(GLOBAL)?);
-        replicated_status(&states, newest, settings, subcluster)
+        replicated_status(&states, newest, &active.settings, subcluster)
     }
 }
 
@@ -159,32 +138,39 @@ pub(crate) fn time_zones(settings: &Settings) -> TimeZones {
 }
 
 /// The stored state of each readable subcluster.
-pub(super) fn states(app: &App) -> RolloutStates {
-    let stored = |(name, snapshot): (String, Arc<Snapshot>)| {
-        Some((name, snapshot.overrides.rollout.as_deref()?.clone()))
+pub(super) fn states(snapshots: &BTreeMap<String, Arc<Snapshot>>) -> RolloutStates {
+    let stored = |(name, snapshot): (&String, &Arc<Snapshot>)| {
+        Some((name.clone(), snapshot.overrides.rollout.as_deref()?.clone()))
     };
-    snapshots(app).into_iter().filter_map(stored).collect()
+    snapshots.iter().filter_map(stored).collect()
 }
 
-/// Waits until the planner has seen the revisions of a subcluster that this member has now, so that assignments
+/// The subclusters whose nodes get the commits to the repository `name`.
+pub(crate) fn reached_by(app: &App, name: &str) -> Vec<String> {
+    let names = app.store.names().into_iter().map(|other| other.to_string());
+    names.filter(|other| other != GLOBAL && (name == GLOBAL || other == name)).collect()
+}
+
+/// Waits until the planner has seen the revisions of a repository that this member has now, so that assignments
 /// reflect them. Returns false if that takes too long.
-pub async fn planned(app: &App, subcluster: &str) -> bool {
-    let Some(awaited) = SubclusterRollout::of(app, subcluster).map(|rollout| rollout.newest) else {
-        return true;
-    };
-    let is_planned = |rollout: SubclusterRollout| {
-        // A provisional state is derived from the heads, so there is nothing to wait for.
-        let Some(planned) = rollout.state.last_planned().filter(|_| rollout.is_stored) else {
-            return true;
-        };
-        planned.own.revision >= awaited.own.revision
-            && planned.global.revision >= awaited.global.revision
+pub async fn planned(app: &App, name: &str) -> bool {
+    let awaited = reached_by(app, name).into_iter().filter_map(|name| {
+        let newest = SubclusterRollout::of(app, &name)?.newest;
+        Some((name, newest))
+    });
+    let awaited: Vec<(String, Release)> = awaited.collect();
+    let is_planned = |(name, awaited): &(String, Release)| {
+        SubclusterRollout::of(app, name).is_none_or(|rollout| {
+            let planned = rollout.state.newest;
+            planned.own.revision >= awaited.own.revision
+                && planned.global.revision >= awaited.global.revision
+        })
     };
     let wait = async {
         loop {
             // Subscribe before reading, so that no change is missed in between.
-            let mut changes = ChangeListener::new(app, &[subcluster.to_owned(), GLOBAL.to_owned()]);
-            if SubclusterRollout::of(app, subcluster).is_none_or(is_planned) {
+            let mut changes = ChangeListener::for_assignments(app, &[name.to_owned()]);
+            if awaited.iter().all(is_planned) {
                 return;
             }
             changes.changed().await;
@@ -199,17 +185,10 @@ pub(super) fn snapshots(app: &App) -> BTreeMap<String, Arc<Snapshot>> {
     snapshots.map(|(name, snapshot)| (name.to_string(), snapshot)).collect()
 }
 
-fn newest(own: &Snapshot, global: &Snapshot) -> Option<Release> {
-    let head = |snapshot: &Snapshot| {
-        snapshot.head.map(|head| NumberedCommit { commit: head.commit, revision: head.revision })
-    };
-    Some(Release { own: head(own)?, global: head(global)? })
+pub(super) fn head(snapshot: &Snapshot) -> Option<NumberedCommit> {
+    snapshot.head.map(|head| NumberedCommit { commit: head.commit, revision: head.revision })
 }
 
-fn state(own: &Snapshot, global: &Snapshot) -> Option<Arc<RolloutState>> {
-    if let Some(stored) = &own.overrides.rollout {
-        return Some(stored.clone());
-    }
-    let global_state = global.overrides.rollout.as_deref();
-    Some(Arc::new(RolloutState::provisional(newest(own, global)?, global_state)))
+fn newest(own: &Snapshot, global: &Snapshot) -> Option<Release> {
+    Some(Release { own: head(own)?, global: head(global)? })
 }

@@ -31,7 +31,6 @@ use self::node_reads::NodeRead;
 pub(crate) use self::node_reads::SecretReads;
 use crate::limits::MAX_SECRET_KEYS;
 use crate::push::Push;
-use crate::rollouts::state_of;
 use crate::subclusters::Administrator;
 use crate::{App, Caller, Error};
 
@@ -254,13 +253,16 @@ fn released_commits(app: &App, name: &str) -> Vec<(Id, String)> {
     let mut releases = Vec::new();
     for other in state.subcluster_names().filter(|other| name == GLOBAL || *other == name) {
         // The replicated state also covers a subcluster whose repository cannot be read here.
-        let rollout = state.overrides_of(other).rollout.unwrap_or_else(|| state_of(app, other));
-        for (release, kind) in rollout.assignable_releases() {
-            let part = if name == GLOBAL { release.global } else { release.own };
-            releases.push((part.commit, format!("a {kind} release of {other}")));
+        let Some(rollout) = state.overrides_of(other).rollout else { continue };
+        let assignable = [
+            (Some(rollout.stable), "stable"),
+            (rollout.candidate(), "candidate"),
+            (Some(rollout.newest), "waiting"),
+        ];
+        for (release, kind) in assignable {
+            let commit = release.map(|release| release.half(name).commit);
+            releases.extend(commit.map(|commit| (commit, format!("a {kind} release of {other}"))));
         }
-        let proven = rollout.proven_global().filter(|_| other == GLOBAL);
-        releases.extend(proven.map(|part| (part.commit, "stable for new subclusters".into())));
     }
     releases
 }

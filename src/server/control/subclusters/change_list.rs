@@ -246,8 +246,7 @@ fn describe_committed(
         let first = subcluster.revision_of(part.parent).unwrap_or(0) + 1;
         revisions.push(RevisionSpan { subcluster: part.subcluster.clone(), first, last });
     }
-    let settings = &app.settings().settings;
-    let wait = change_wait(ChangeFacts::Committed { revisions: &revisions, rollouts, settings });
+    let wait = change_wait(ChangeFacts::Committed { revisions: &revisions, rollouts });
     let (Some(wait), Some(own)) = (wait, revisions.first()) else { return Ok(None) };
     let subcluster = app.store.get(&own.subcluster)?;
     if is_settings_only(&subcluster, own.first - 1, own.last)? {

@@ -19,7 +19,6 @@ use ecconfigd_state::{Command, Operation, Origin, Overrides, RETENTION_DAYS};
 use super::{Administrator, new_name};
 use crate::error::Error;
 use crate::push::Push;
-use crate::rollouts::state_of;
 use crate::{scheduled, secrets};
 
 /// What a new subcluster starts with.
@@ -356,9 +355,7 @@ fn restore(administrator: &Administrator, name: &SubclusterName) -> Result<(), E
     let who = &caller.label();
     let client = caller.client;
     let mut prepared = prepare::restore(&app.store, &removed, &app.spool_dir)?;
-    let rollout = deleted.overrides.rollout;
-    let rollout = rollout.map(|state| state.undeleted(&state_of(app, GLOBAL), who).into());
-    let overrides = Overrides { rollout, ..Overrides::default() };
+    let overrides = Overrides { rollout: deleted.overrides.rollout, ..Overrides::default() };
     prepared.change.overrides = Some(overrides.into());
     propose(administrator, name, prepared)?;
     tracing::info!(

@@ -124,10 +124,13 @@ async fn resubmitted_change_does_not_undo_later_commits() {
 async fn second_of_two_concurrent_rollout_updates_is_rejected() {
     let (_dir, _log, mut machine) = Builder.build().await.unwrap();
     let none = RefTransaction::default();
-    let update = |attempt| {
-        let mut state = serde_json::json!(ecconfigd_fleet::rollout::RolloutState::default());
+    let update = |retries| {
+        let half = serde_json::json!({ "commit": "1".repeat(40), "revision": 1 });
+        let stable =
+            serde_json::from_value(serde_json::json!({ "own": half, "global": half })).unwrap();
+        let mut state = serde_json::json!(ecconfigd_fleet::rollout::RolloutState::new(stable));
         state["serial"] = 1.into();
-        state["attempt"] = serde_json::json!(attempt);
+        state["retries"] = serde_json::json!(retries);
         ecconfigd_state::Operation::SetRollout(serde_json::from_value(state).unwrap())
     };
     let log = [ecconfigd_state::Operation::Create(none.clone()), update(1), update(2), update(1)];
@@ -135,7 +138,7 @@ async fn second_of_two_concurrent_rollout_updates_is_rejected() {
     assert_eq!(outcomes[2], CommandResult::Rejected(Rejection::StaleRollouts("default".into())));
     assert!(matches!(outcomes[3], CommandResult::Applied(_)), "a retry succeeds");
     let snapshot = machine.store.get("default").unwrap().snapshot();
-    assert_eq!(serde_json::json!(snapshot.overrides)["rollout"]["attempt"], 1);
+    assert_eq!(serde_json::json!(snapshot.overrides)["rollout"]["retries"], 1);
 }
 
 #[tokio::test]

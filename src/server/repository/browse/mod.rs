@@ -13,7 +13,5 @@ pub use ecconfigd_git::lines::MAX_TEXT;
 pub use files::{BrowsedPath, content};
 pub use history::{TIME_LIMIT, blame, history};
 pub use pattern::{PatternOptions, SearchPattern, SearchPatternError};
-pub use revision::{
-    RevisionInfo, changed_entries, changed_files, commit_of, content_id, diff, revision_info,
-};
+pub use revision::{RevisionInfo, changed_entries, changed_files, commit_of, diff, revision_info};
 pub use search::{FileSearch, SearchHit, SearchLimit, SearchMode};

@@ -4,7 +4,7 @@ use ecconfigd_git::diff::{Diff, PatchEntry};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_git::revision_filter::{FilteredRevision, RevisionFilter};
 use ecconfigd_momentum::masking::mask;
-use git2::{ObjectType, Oid};
+use git2::Oid;
 
 use super::author_name;
 use crate::objects::changed_paths::{changed_between, entries_between};
@@ -89,21 +89,6 @@ pub fn changed_files(subcluster: &Subcluster, from: u64, to: u64) -> Result<Vec<
     let from = commit_or_zero(subcluster, from)?;
     let to = commit_of(subcluster, to)?;
     subcluster.read(|repository| changed_between(repository, from, to))
-}
-
-/// An ID that is equal for commits with the same files, apart from the top-level file `ignored`. Blocks.
-pub fn content_id(subcluster: &Subcluster, commit: Id, ignored: Option<&str>) -> Result<Id, Error> {
-    subcluster.read(|repository| {
-        let commit = repository.find_commit(commit.into())?;
-        let Some(ignored) = ignored else { return Ok(commit.tree_id().into()) };
-        let mut entries = Vec::new();
-        for entry in commit.tree()?.iter().filter(|entry| entry.name_bytes() != ignored.as_bytes())
-        {
-            entries.extend(format!("{:o} {} ", entry.filemode(), entry.id()).bytes());
-            entries.extend(entry.name_bytes().iter().chain(b"\0"));
-        }
-        Ok(Oid::hash_object(ObjectType::Blob, &entries)?.into())
-    })
 }
 
 /// Like [`changed_files`], with the exact paths, blobs and modes. Blocks.

@@ -108,7 +108,9 @@ static AUTHENTICATED: &[Route] = &[
                 .query::<Vec<String>>("name", "The node's subclusters.")
                 .query::<u32>("wait", "With `If-None-Match`, how many seconds to wait for a change, up to 300.")
                 .lenient_body::<NodeReport>()
-                .query::<String>("rollouts", "Requests the assignment of this node.")
+                .query::<String>("rollouts", "Requests the assignment of this node. Fails on a server without a leader.")
+                .flag("join", "With `rollouts`: first adds the node to the current wave.")
+                .flag("stable", "With `rollouts`: assigns the stable release, even without a leader.")
                 .returns::<Vec<SubclusterHead>>(200, "The subclusters.")
                 .returns_other(304, "Nothing has changed.", &[]),
         }],

@@ -49,7 +49,10 @@ fn transaction() -> impl Strategy<Value = RefTransaction> {
 
 fn subcluster_change() -> impl Strategy<Value = SubclusterChange> {
     let rollout = |serial| {
-        let mut state = RolloutState::default();
+        let half = serde_json::json!({ "commit": "1".repeat(40), "revision": 1 });
+        let stable =
+            serde_json::from_value(serde_json::json!({ "own": half, "global": half })).unwrap();
+        let mut state = RolloutState::new(stable);
         state.serial = serial;
         Operation::SetRollout(state.into())
     };

@@ -430,8 +430,8 @@ pub enum EccfgCommand {
     /// Undoes all later changes, including their halves in global. If other files change, global/ecconfigd.conf stays.
     /// Shows the result, asks for confirmation, and commits it as a new revision. With --yes, fails if it would undo a
     /// revision that this node has not pulled, unless `eccfg rollout` shows it. To undo one change and keep the later
-    /// ones, use `eccfg revert-revision`. Returning to the stable release or the one before it skips waves, freezes
-    /// and maintenance windows.
+    /// ones, use `eccfg revert-revision`. A rollback is urgent, so it skips waves, freezes and maintenance
+    /// windows.
     #[command(after_help = examples(&["eccfg rollback 46", "eccfg rollback --now 41", "eccfg rollback --global --yes 12"]))]
     Rollback(RollbackOptions),
     /// Undo one change on all nodes, keeping the later ones.

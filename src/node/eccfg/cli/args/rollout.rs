@@ -39,8 +39,7 @@ pub enum RolloutCommand {
     },
     /// Pause the rollout.
     ///
-    /// No more nodes get the release, and the bake time does not advance. A failure still stops the rollout. The
-    /// pause also applies to later commits and to a retry.
+    /// No more nodes get the release, and later commits wait. A failure still stops the rollout.
     #[command(after_help = examples(&["eccfg rollout pause"]))]
     Pause(RolloutTarget),
     /// Resume a paused rollout.
@@ -49,14 +48,15 @@ pub enum RolloutCommand {
     /// Stop the rollout and revert the updated nodes.
     #[command(after_help = examples(&["eccfg rollout abort", "eccfg rollout abort 47"]))]
     Abort(RolloutTarget),
-    /// Skip the remaining waves and update all nodes.
+    /// Send all pending changes to all nodes together.
     ///
     /// A stopped rollout has to be retried first.
     #[command(after_help = examples(&["eccfg rollout promote", "eccfg rollout promote 47"]))]
     Promote(RolloutTarget),
     /// End a stop, and roll out again from the first wave.
     ///
-    /// That includes the stopped change and all commits since, which are listed.
+    /// That includes the stopped change and all commits since, which are listed. Without a stop, it has the nodes
+    /// try again what has failed on them.
     #[command(after_help = examples(&["eccfg rollout retry", "eccfg rollout retry 48"]))]
     Retry(RolloutTarget),
 }

@@ -4,6 +4,7 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 
+use ecconfigd_agent::record_discarded_edits;
 use ecconfigd_api::output::FilesResult;
 use ecconfigd_base::message::Message;
 use ecconfigd_base::print::printable;
@@ -45,6 +46,7 @@ pub fn run(session: &Session, files: &[PathBuf], result: &mut FilesResult) -> Re
         session.output.info("Nothing to revert");
         return Ok(());
     }
+    record_discarded_edits(&working_copy, &lock);
     for change in changes {
         working_copy.editor(&lock).revert(&change)?;
         let path = working_copy.path_of(&change);
@@ -54,7 +56,7 @@ pub fn run(session: &Session, files: &[PathBuf], result: &mut FilesResult) -> Re
     if session.user.is_none() && session.output.can_prompt() {
         session.output.note(
             Message::new("the mail server was not reloaded")
-                .hint("if you have had it load the discarded edits, reload it"),
+                .hint("to have it load the files without the edits now, run `eccfg pull`"),
         );
     }
     Ok(())

@@ -229,7 +229,7 @@ fn list_and_check_revisions(
             && let Some(newest) = unpulled.iter().max()
         {
             // Most nodes never get a revision whose rollout goes wrong, but `eccfg rollout` shows it.
-            let status = request_status(remote, &part.checkout.subcluster)?;
+            let status = request_status(remote, &part.checkout.subcluster)?.without_released();
             has_unknown |=
                 status.completed == status.revision || status.revision < Some(*newest as u64);
         }

@@ -19,7 +19,7 @@ use crate::cli::args::DiffOptions;
 use crate::cli::paths::{is_within, resolve};
 use crate::cli::selection::{selected_changes, split_subcluster, take_revisions};
 use crate::commands::promote::compare;
-use crate::history::{History, RevisionRange};
+use crate::history::{History, RangeArgument};
 use crate::login::LoginAs;
 use crate::output::Output;
 use crate::output::color::PaintedText;
@@ -148,10 +148,10 @@ fn diff_local(
 
     let selection = Selection::new(&working_copy, &files)?;
     let mut differences = Vec::new();
-    let range = range.as_deref().map(RevisionRange::parse);
+    let range = range.as_deref().map(RangeArgument::parse);
     // A number belongs to one repository, but a time applies to global too.
     let covers_all =
-        options.change.is_none() && range.as_ref().is_none_or(RevisionRange::is_by_time);
+        options.change.is_none() && range.as_ref().is_none_or(RangeArgument::is_by_time);
     for (index, checkout) in working_copy.checkouts.iter().enumerate() {
         let is_skipped = if covers_all {
             range.is_some() && !selection.has_files_of(index)
@@ -180,7 +180,7 @@ fn files_of_range(
     session: &Session,
     working_copy: &WorkingCopy,
     index: usize,
-    range: Option<&RevisionRange<'_>>,
+    range: Option<&RangeArgument<'_>>,
     format: &DiffFormat,
 ) -> Result<(TreeFiles, TreeFiles), Error> {
     let checkout = &working_copy.checkouts[index];

@@ -10,7 +10,7 @@ use serde::Serialize;
 use super::eval::Versions;
 use crate::Error;
 use crate::cli::args::DiffOptions;
-use crate::history::RevisionRange;
+use crate::history::RangeArgument;
 use crate::output::Output;
 use crate::output::color::{Highlight, PaintedText};
 use crate::output::printer::CommandReport;
@@ -88,7 +88,7 @@ pub fn run_in_clone(
             own.before = read_tree(repository, parent)?;
             own.after = files(&commit)?;
         } else {
-            let RevisionRange { from, to, .. } = RevisionRange::parse(&range);
+            let RangeArgument { from, to, .. } = RangeArgument::parse(&range);
             own.before = files(&history.find(from)?.commit)?;
             if let Some(to) = to {
                 own.after = files(&history.find_last(to)?.commit)?;

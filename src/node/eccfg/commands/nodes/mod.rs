@@ -226,7 +226,7 @@ fn confirm_removal(session: &Session, row: Option<&NodeStatus>, node: &str) -> R
     }
 }
 
-/// Pins a node to its assigned release.
+/// Keeps a node from loading anything.
 ///
 /// # Errors
 /// [`Error::Refused`] if no node with this name has reported or has a key.
@@ -247,7 +247,7 @@ pub fn hold(
     };
     let time = expires_in.map(|seconds| format!(" for {}", duration(seconds))).unwrap_or_default();
     session.output.info(format!(
-        "Node {node} is held at its assigned release{time}. To release it, run `eccfg nodes unhold {node}`."
+        "Node {node} is held{time}, and loads nothing. To release it, run `eccfg nodes unhold {node}`."
     ));
     Ok(ChangeFlag::new(!before.is_some_and(is_same)))
 }

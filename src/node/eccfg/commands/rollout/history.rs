@@ -32,7 +32,8 @@ fn details(record: &RolloutRecord) -> Vec<String> {
         .filter(|reason| verdict.is_none_or(|gates| gates.reason() != **reason));
     let reason = reason.map(|reason| wrap("  ", &clean(reason))).unwrap_or_default();
     let gates = verdict.into_iter().flat_map(gates::record);
-    reason.into_iter().chain(gates).chain(wave_lines("  wave", &record.waves)).collect()
+    let waves = if record.is_direct { &[] } else { &record.waves[..] };
+    reason.into_iter().chain(gates).chain(wave_lines("  wave", waves)).collect()
 }
 
 /// The nodes of each wave that had any. `label` precedes the wave's number.
@@ -51,6 +52,10 @@ fn cells(record: &RolloutRecord) -> [String; HEADING.len()] {
         record.release.global.revision.to_string(),
         format_utc("%F %T", i64::try_from(record.started).unwrap_or(i64::MAX)),
         duration(record.ended.saturating_sub(record.started)),
-        <&str>::from(record.outcome).to_owned(),
+        format!(
+            "{}{}",
+            <&str>::from(record.outcome),
+            if record.is_direct { " (direct)" } else { "" }
+        ),
     ]
 }

@@ -10,13 +10,12 @@ mod undone;
 mod wait;
 
 use ecconfigd_api::output::{RolloutResult, WaitResult};
-use ecconfigd_api::{
-    Release, RolloutAction, RolloutPhase, RolloutRecord, RolloutRequest, RolloutStatus,
-};
+use ecconfigd_api::{RolloutAction, RolloutPhase, RolloutRecord, RolloutRequest, RolloutStatus};
 use ecconfigd_base::message::Message;
 use ecconfigd_base::time::unix_now;
 use ecconfigd_client as client;
 use ecconfigd_client::{Remote, percent_encode};
+use ecconfigd_momentum::GLOBAL;
 use hyper::Method;
 use serde::Serialize;
 
@@ -107,7 +106,9 @@ impl CommandReport for HistoryReport {
     }
 
     fn print_text(&mut self, output: Output) -> Result<(), Error> {
-        if self.records.is_empty() {
+        if self.subcluster == GLOBAL {
+            output.info("Changes to global are in the history of each subcluster's rollouts.");
+        } else if self.records.is_empty() {
             output.info(format_args!("No rollouts of {} have ended yet.", self.subcluster));
         } else {
             output.print(history::table(&self.records).join("\n"));
@@ -126,10 +127,7 @@ fn control(
 ) -> Result<RolloutResult, Error> {
     let named = named.map(parse_revision).transpose()?.flatten();
     let before = request_status(remote, subcluster)?;
-    let release = before.target(action);
-    let is_target = |other: &Release| Some(other.id()) == release;
-    let target = before.queued.into_iter().chain(before.release).find(is_target);
-    let revision = target.map(|target| target.own.revision).or(before.revision);
+    let revision = before.target(action).map(|target| target.own.revision);
     if let Some(named) = named.filter(|named| Some(*named) != revision) {
         let verb = <&str>::from(action);
         let revision = revision.unwrap_or_default();

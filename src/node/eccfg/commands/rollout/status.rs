@@ -7,7 +7,6 @@ use ecconfigd_api::{
 use ecconfigd_base::message::shorten;
 use ecconfigd_base::time::utc;
 use ecconfigd_client::sanitize;
-use ecconfigd_fleet::rollout::MAX_RESTARTS;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_validation::counted;
 
@@ -47,7 +46,7 @@ pub fn render(status: &RolloutStatus, context: &StatusContext<'_>) -> Vec<String
 }
 
 fn first_sentence(status: &RolloutStatus, nodes: Option<&NodeTally>) -> String {
-    // An undo is stable without evidence, and a node can fail after the rollout.
+    // A rollout tolerates some failures, and a node can fail after it.
     if let Some(nodes) = nodes.filter(|nodes| nodes.failed.count > 0)
         && let Some(revision) = status.revision
     {
@@ -57,17 +56,10 @@ fn first_sentence(status: &RolloutStatus, nodes: Option<&NodeTally>) -> String {
             nodes.expected()
         );
     }
-    match (status.state, status.revision) {
-        (_, None) => format!("Subcluster {} has no revision.", clean(&status.subcluster)),
-        (RolloutPhase::None, Some(revision)) => {
-            format!("Revision {revision} is available to all nodes (no waves are configured).")
-        }
-        _ => format!(
-            "Rollout of {}{}.",
-            progress(status),
-            nodes.map(NodeTally::counts).unwrap_or_default()
-        ),
+    if status.revision.is_none() {
+        return format!("Subcluster {} has no revision.", clean(&status.subcluster));
     }
+    format!("Rollout of {}{}.", progress(status), nodes.map(NodeTally::counts).unwrap_or_default())
 }
 
 /// Completes the phrase "rollout of".
@@ -84,7 +76,7 @@ pub fn progress(status: &RolloutStatus) -> String {
         RolloutPhase::None | RolloutPhase::Complete => format!("{release} is complete"),
         RolloutPhase::Stopped => {
             let origin = status.stop.as_ref().map(|stop| &stop.subcluster);
-            let origin = origin.filter(|origin| **origin != status.subcluster && *origin != GLOBAL);
+            let origin = origin.filter(|origin| **origin != status.subcluster);
             let origin = origin.map(|origin| format!(" (subcluster {})", clean(origin)));
             format!("{release} stopped{wave}{}", origin.unwrap_or_default())
         }
@@ -95,12 +87,7 @@ pub fn progress(status: &RolloutStatus) -> String {
         RolloutPhase::Paused | RolloutPhase::Blocked | RolloutPhase::Frozen => {
             format!("{release} is {}{wave}", <&str>::from(status.state))
         }
-        _ if reason == Some(WaitReason::Subclusters) => {
-            format!("{release} is waiting for other subclusters")
-        }
-        _ if wave.is_empty() && reason == Some(WaitReason::Updates) => {
-            format!("{release} is going to all nodes at once")
-        }
+        _ if status.is_direct => format!("{release} is going to all nodes at once"),
         _ if wave.is_empty() => format!("{release} is pending"),
         _ => format!("{release} is{wave}"),
     }
@@ -132,8 +119,6 @@ fn subcluster_table(subclusters: &[RolloutStatus], width: usize) -> Vec<String> 
         return Vec::new();
     }
     let row = |status: &RolloutStatus| {
-        let is_done =
-            status.waiting.as_ref().is_some_and(|wait| wait.reason == WaitReason::Subclusters);
         let wave = status.wave.zip(status.waves).map(|(wave, waves)| format!("{wave} of {waves}"));
         let number = |number: Option<u64>| {
             number.map_or_else(|| "-".to_owned(), |number| number.to_string())
@@ -143,7 +128,7 @@ fn subcluster_table(subclusters: &[RolloutStatus], width: usize) -> Vec<String> 
             number(status.revision),
             number(status.release.map(|release| release.global.revision)),
             wave.unwrap_or_else(|| "-".to_owned()),
-            if is_done { "passed" } else { status.state.into() }.to_owned(),
+            <&str>::from(status.state).to_owned(),
         ]
     };
     let heading = ["SUBCLUSTER", "REVISION", "GLOBAL", "WAVE", "STATE"].map(str::to_owned).to_vec();
@@ -155,8 +140,7 @@ fn wave_tables(status: &RolloutStatus, width: usize) -> Vec<String> {
     if status.subclusters.is_empty() {
         return wave_table(status, width);
     }
-    let all = [status].into_iter().chain(&status.subclusters);
-    let with_nodes = all.filter(|status| {
+    let with_nodes = status.subclusters.iter().filter(|status| {
         let has_reached_nodes = status.ended_waves.iter().any(|wave| wave.nodes.count > 0);
         status.state == RolloutPhase::Stopped && has_reached_nodes
             || status.plan.iter().any(|wave| !node_groups(wave).is_empty())
@@ -240,16 +224,14 @@ fn stable_release(status: &RolloutStatus) -> Option<String> {
         return None;
     }
     let stable = status.stable?;
-    let Some(stop) = &status.stop else { return Some(stable.to_string()) };
-    let mut others = status.subclusters.iter().filter_map(|other| other.stable);
-    let effect = if !stop.reverts {
-        "do not revert"
-    } else if others.any(|other| other.global.revision > stable.global.revision) {
-        "revert to it, except in the subclusters that have completed"
-    } else {
-        "revert to it"
+    let effect = match status.stop {
+        Some(_) if status.subcluster == GLOBAL => {
+            "; updated nodes revert to it where the change is not stable"
+        }
+        Some(_) => "; updated nodes revert to it",
+        None => "",
     };
-    Some(format!("{stable}; updated nodes {effect}"))
+    Some(format!("{stable}{effect}"))
 }
 
 fn windows(status: &RolloutStatus, window: &WindowStatus) -> String {
@@ -317,7 +299,9 @@ pub fn waiting_for(wait: &RolloutWait) -> String {
 
 /// The commands that move on a rollout that does not advance by itself.
 fn commands(status: &RolloutStatus, context: &StatusContext<'_>) -> Vec<String> {
-    let name = clean(&status.subcluster);
+    // The status of `global` describes its worst subcluster, which a command has to name.
+    let worst = status.subclusters.iter().rfind(|other| other.state == status.state);
+    let name = clean(&worst.unwrap_or(status).subcluster);
     let run = |action: &str| format!("run `eccfg rollout {action} --subcluster {name}`.");
     match status.state {
         RolloutPhase::Stopped => {
@@ -338,14 +322,10 @@ fn commands(status: &RolloutStatus, context: &StatusContext<'_>) -> Vec<String> 
         RolloutPhase::Running if awaits_window(status) => {
             vec![format!("To release it now, {}", run("promote"))]
         }
-        RolloutPhase::Running if status.restarts >= MAX_RESTARTS => vec![
-            "To let it finish, stop committing, or set `freeze = yes` in global/ecconfigd.conf."
-                .to_owned(),
-            format!("To release it now, {}", run("promote")),
-        ],
         RolloutPhase::Blocked => vec![
             "To see why no node counts, run `eccfg nodes`.".to_owned(),
-            format!("To release it untested, {}", run("promote")),
+            format!("To stop it, {}", run("abort")),
+            format!("To send it to all nodes, {}", run("promote")),
         ],
         RolloutPhase::Frozen => vec![
             "To end the freeze, remove `freeze` from global/ecconfigd.conf and commit.".to_owned(),
@@ -362,19 +342,7 @@ fn paused_commands(status: &RolloutStatus, run: impl Fn(&str) -> String) -> Vec<
     };
     let abort = status.gates.last().is_some_and(is_undecided);
     let abort = abort.then(|| format!("To stop it, {}", run("abort")));
-    // A command for `global` does not release a subcluster's own changes, which this status does not list.
-    let has_own_changes = |other: &&RolloutStatus| {
-        other.state == RolloutPhase::Paused
-            && other.queued.or(other.release).map(|release| release.own.revision) != other.completed
-    };
-    let resume = match status.subclusters.iter().find(has_own_changes) {
-        Some(other) => format!(
-            "To see what else is paused, run `eccfg rollout --subcluster {}`.",
-            clean(&other.subcluster)
-        ),
-        None => format!("To continue, {}", run("resume")),
-    };
-    [resume].into_iter().chain(abort).collect()
+    [format!("To continue, {}", run("resume"))].into_iter().chain(abort).collect()
 }
 
 /// Lists nodes, such as `mta1, mta2 and 30 more`. Without names, only counts them.

@@ -99,7 +99,7 @@ pub fn fix_commands(status: &RolloutStatus) -> String {
 
 /// How to start the newest release from the first wave, starting with "run".
 pub fn retry_command(status: &RolloutStatus) -> String {
-    // A retry in `global` does not lift a subcluster's own stop, but one in the subcluster lifts either kind.
+    // `global` has no rollout to retry.
     let stop = status.stop.as_ref().filter(|_| status.subcluster == GLOBAL);
     let name = clean(stop.map_or(&status.subcluster, |stop| &stop.subcluster));
     format!("run `eccfg rollout retry --subcluster {name}`")

@@ -59,12 +59,8 @@ fn status(state: RolloutPhase) -> RolloutStatus {
 
 fn running() -> RolloutStatus {
     let wave = |name: &str, state| WaveStatus { name: name.into(), state, ..WaveStatus::default() };
-    let wait = RolloutWait {
-        reason: WaitReason::Updates,
-        nodes: nodes("mta3"),
-        until: Some(NOW + 170),
-        subclusters: Vec::new(),
-    };
+    let wait =
+        RolloutWait { reason: WaitReason::Updates, nodes: nodes("mta3"), until: Some(NOW + 170) };
     RolloutStatus {
         wave: Some(2),
         waves: Some(4),
@@ -108,6 +104,7 @@ fn stopped() -> RolloutStatus {
         base: release(13, 3),
         time: NOW - 45,
         wave: Some(1),
+        waves: Some(4),
         aborted_by: None,
         failed: 1,
         nodes: vec![FailedNode {
@@ -115,7 +112,6 @@ fn stopped() -> RolloutStatus {
             reason: failure.reason(),
             failure: Some(failure.into()),
         }],
-        reverts: true,
         gates: None,
     };
     RolloutStatus {
@@ -151,6 +147,8 @@ fn guide_shows_the_real_output() {
     let guide = include_str!("../../../../../docs/rollouts.md");
     let record = |own, outcome, ago: u64, seconds: u64, reason: Option<&str>| RolloutRecord {
         release: release(own, 3),
+        base: release(own - 1, 3),
+        is_direct: own == 16,
         started: NOW - ago,
         ended: NOW - ago + seconds,
         waves: Vec::new(),
@@ -160,7 +158,7 @@ fn guide_shows_the_real_output() {
         gates: None,
     };
     let mut records = [
-        record(15, RolloutOutcome::Undo, 0, 0, None),
+        record(16, RolloutOutcome::Complete, 0, 32, None),
         record(14, RolloutOutcome::Stopped, 50, 5, Some("mta1: reload failed: Reconfigure failed")),
         record(13, RolloutOutcome::Complete, 86_400, 1260, None),
     ];
@@ -221,6 +219,8 @@ fn guide_shows_the_real_verdicts_of_gates() {
     };
     let record = |own, outcome, reason, gates| RolloutRecord {
         release: release(own, 3),
+        base: release(own - 1, 3),
+        is_direct: false,
         started: NOW - (14 - own) * 86_400,
         ended: NOW - (14 - own) * 86_400 + 120,
         waves: Vec::new(),
@@ -295,10 +295,6 @@ fn settled_states_take_one_line() {
         includes: Vec::new(),
         ..status(state)
     };
-    assert_eq!(
-        text(&settled(RolloutPhase::None)),
-        "Revision 14 is available to all nodes (no waves are configured).\n"
-    );
     let nodes = Some(NodeTally { running: 12, ..NodeTally::default() });
     let lines = render(
         &settled(RolloutPhase::Complete),
@@ -397,7 +393,8 @@ Stable:       revision 13 with global revision 3
 Includes:     r14 | postmaster | Listen on port 587
 
 To see why no node counts, run `eccfg nodes`.
-To release it untested, run `eccfg rollout promote --subcluster default`.
+To stop it, run `eccfg rollout abort --subcluster default`.
+To send it to all nodes, run `eccfg rollout promote --subcluster default`.
 "
     );
 }
@@ -408,7 +405,7 @@ fn global_combines_the_subclusters() {
     let part = |name: &str| RolloutStatus {
         subcluster: name.into(),
         release: Some(release(14, 4)),
-        waiting: waiting(WaitReason::Subclusters),
+        is_direct: name == "east",
         ..status(RolloutPhase::Running)
     };
     let plan = vec![WaveStatus {
@@ -439,7 +436,7 @@ fn global_combines_the_subclusters() {
 Rollout of global revision 4 is in wave 1 of 1.
 
 SUBCLUSTER  REVISION  GLOBAL  WAVE    STATE
-east        14        4       -       passed
+east        14        4       -       running
 west        14        4       1 of 1  running
 
 Subcluster west:
@@ -451,7 +448,8 @@ Stable:       global revision 3
 "
     );
     assert!(
-        text(&part("east")).starts_with("Rollout of revision 14 with global revision 4 is waiting")
+        text(&part("east"))
+            .starts_with("Rollout of revision 14 with global revision 4 is going to all")
     );
 }
 

@@ -184,7 +184,7 @@ pub fn run(
     };
 
     let global = AwaitedChange { subcluster: GLOBAL.to_owned(), revision, global: None };
-    // Without waves, this subcluster keeps a revision of `global` that stops in another one.
+    // This subcluster keeps a stable revision of `global` that stops in another one.
     let status = request_status(&mut waiter.remote, GLOBAL)?;
     let stopped = status.stop.as_ref().and_then(|stop| stop.global_range(&status.includes));
     if stopped.is_some() && global.is_held_back(&status) {
@@ -270,6 +270,22 @@ fn print_success(session: &Session, change: &AwaitedChange, nodes: &NodeTally) {
         let nodes = names(&nodes.needs_restart);
         session.output.warn(format_args!("the mail server needs a restart on {nodes}"));
     }
+}
+
+/// How many nodes have loaded the change in the rollouts that are in progress, and how many should.
+fn loaded_nodes(change: &AwaitedChange, status: &RolloutStatus) -> (usize, usize) {
+    let has_change = |status: &&RolloutStatus| {
+        let is_in = |release: Release| {
+            change.halves().all(|(name, revision)| release.half(name).revision >= revision)
+        };
+        status.release.is_some_and(is_in)
+    };
+    let statuses = [status].into_iter().chain(&status.subclusters).filter(has_change);
+    let waves = statuses.flat_map(|status| &status.plan);
+    let loaded: usize = waves.clone().map(|wave| wave.healthy.count).sum();
+    let others: usize =
+        waves.map(|wave| wave.updating.count + wave.pending.count + wave.failed.count).sum();
+    (loaded, loaded + others)
 }
 
 fn error_about(summary: &str, nodes: &NodeSample) -> Error {
@@ -391,12 +407,12 @@ impl<'a> Waiter<'a> {
             ));
         }
 
-        let wave = status.wave.unwrap_or_default();
-        let waves = status.waves.unwrap_or(1);
-        let position =
-            status.wave.map(|wave| format!("wave {wave} of {waves}: ")).unwrap_or_default();
-        let label = position + reason.as_deref().unwrap_or("waiting");
-        display.show_steps(&label, wave.saturating_sub(1) as u64, waves as u64);
+        let (loaded, total) = loaded_nodes(change, status);
+        let wave =
+            status.wave.zip(status.waves).map(|(wave, waves)| format!("wave {wave} of {waves}: "));
+        let count = (total > 0).then(|| format!("loaded on {loaded} of {total} nodes, "));
+        let label = [wave, count, reason].into_iter().flatten().collect::<String>();
+        display.show_steps(&label, loaded as u64, total.max(1) as u64);
         Ok(())
     }
 

@@ -2,16 +2,14 @@
 //! another format.
 
 use ecconfigd_agent::{
-    AgentState, NodeIdentity, TreeCheck, checked_out, commits_of, fetch_commit, head_release,
+    AgentState, NodeIdentity, TreeCheck, commits_of, fetch_commit, first_contact, head_release,
     is_node_working_copy, known_name, lock, secrets, send_report,
 };
 use ecconfigd_api::output::{BootstrapResult, BootstrappedNode, FilesResult};
-use ecconfigd_api::{Assignment, AssignmentKind};
 use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_client as client;
 use ecconfigd_client::Remote;
-use ecconfigd_fleet::agent::{AgentMemory, first_release};
 use ecconfigd_momentum::{Address, ClusterBoot};
 use ecconfigd_worktree::{
     GLOBAL, MergeStrategy, SVN, TreeValidator, UpdatePlan, Validators, WorkingCopy,
@@ -99,10 +97,8 @@ fn set_up_node(
     lock::recover(session.agent(), &lock, &mut working_copy)?;
 
     let node_name = options.enrollment.node_name.as_deref();
-    let (plan, assignment) =
-        plan_first_checkout(session, &mut enrollment.remote, &working_copy, node_name).map_err(
-            |error| explain_unknown_subcluster(error, &mut enrollment.remote, subcluster),
-        )?;
+    let plan = plan_first_checkout(session, &mut enrollment.remote, &working_copy, node_name)
+        .map_err(|error| explain_unknown_subcluster(error, &mut enrollment.remote, subcluster))?;
     if !is_first {
         ensure_no_conflicts(session, &working_copy, &plan, &mut result.local)?;
     }
@@ -127,11 +123,11 @@ fn set_up_node(
         working_copy.set_server(&lock, &origin)?;
     }
 
-    // FIRST CONTACT CALL SITE: `ecconfigd_agent::first_contact` replaces the next four lines, and gets `found`.
-    let mut state = initial_state(session, &working_copy, subcluster, assignment)?;
-    // A mail server may be running with the previous files.
-    state.memory.reload_pending |= !is_first;
-    state.store(&paths.state)?;
+    AgentState::reset(&paths.state)?;
+    check_files(session, &working_copy);
+    let snapshot = found.as_ref().and_then(|found| found.snapshot);
+    let commits = found.as_ref().map_or(&[][..], |found| &found.commits);
+    first_contact(session.agent(), &mut working_copy, &lock, snapshot, commits)?;
 
     enrollment.register();
     result.node = Some(describe_node(session, subcluster));
@@ -159,27 +155,6 @@ fn write_cluster_boot(
         cluster_boot_file::set(session, "node_name", name)?;
     }
     Ok(())
-}
-
-/// Checks the new files, and returns the state with which the agent starts.
-fn initial_state(
-    session: &Session,
-    working_copy: &WorkingCopy,
-    subcluster: &str,
-    assignment: Option<Assignment>,
-) -> Result<AgentState, Error> {
-    let is_valid = check_files(session, working_copy);
-    let current = checked_out(working_copy)?;
-    let assigned = assignment.as_ref().map(|assignment| (subcluster, assignment));
-    let mut state = AgentState::with(AgentMemory::bootstrapped(current, assigned));
-    state.has_rollouts =
-        assignment.is_some_and(|assignment| assignment.kind != AssignmentKind::Newest);
-    // A revert does not check its files again, so invalid ones must not become its target.
-    if !is_valid {
-        state.memory.last_stable = None;
-        state.memory.before_trial = None;
-    }
-    Ok(state)
 }
 
 /// Fails unless an existing working copy is the one that this command would have created. Any member of its cluster
@@ -281,13 +256,13 @@ fn explain_unknown_subcluster(error: Error, remote: &mut Remote, name: &str) -> 
     )
 }
 
-/// Returns whether the first configuration passes the check, and warns if not. It stays in place, because there is
+/// Warns if the first configuration fails the check. It stays in place, because there is
 /// nothing to revert to and the user needs the files to fix them.
-fn check_files(session: &Session, working_copy: &WorkingCopy) -> bool {
+fn check_files(session: &Session, working_copy: &WorkingCopy) {
     let validate = |check: TreeCheck<'_>| check.validate(&working_copy.paths.tree);
     let warning =
         match TreeCheck::of(session.agent(), working_copy).map(|check| check.map(validate)) {
-            Ok(None | Some(Ok(()))) => return true,
+            Ok(None | Some(Ok(()))) => return,
             Ok(Some(Err(reason))) => Message::new(
                 "this configuration failed validation, so the mail server may not start",
             )
@@ -295,7 +270,6 @@ fn check_files(session: &Session, working_copy: &WorkingCopy) -> bool {
             Err(error) => Message::new("cannot check this configuration").because(error.to_cause()),
         };
     session.output.warn(warning);
-    false
 }
 
 /// The working copy at `paths`, if eccfg's own state is in another format. Its repositories are plain git.
@@ -353,7 +327,7 @@ fn plan_first_checkout(
     remote: &mut Remote,
     working_copy: &WorkingCopy,
     node_name: Option<&str>,
-) -> Result<(UpdatePlan, Option<Assignment>), Error> {
+) -> Result<UpdatePlan, Error> {
     let names = working_copy.subclusters();
     let node = node_name.map(str::to_owned).or(known_name(session.agent())?);
     let heads = if let Some(node) = node
@@ -364,15 +338,13 @@ fn plan_first_checkout(
         remote.subclusters(&names)?
     };
     let release = head_release(working_copy, remote.address(), &heads)?;
-    let assignment = heads.into_iter().find_map(|head| head.assignment);
-    let release = assignment.as_ref().map_or(release, first_release);
     let commits = commits_of(working_copy, release.id());
     // A server that was set up again too may have an unrelated history.
     for (checkout, &commit) in working_copy.checkouts.iter().zip(&commits) {
         fetch_commit(session.agent(), remote, checkout, commit)?;
         checkout.set_upstream(commit)?;
     }
-    Ok((working_copy.plan(&commits, MergeStrategy::Abort)?, assignment))
+    Ok(working_copy.plan(&commits, MergeStrategy::Abort)?)
 }
 
 /// The edits of a working copy that is set up again belong to its old revision, so they have to merge.

@@ -4,12 +4,11 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
-use ecconfigd_agent::{AgentState, checked_out, commits_of, fetch_upstream, head_release};
+use ecconfigd_agent::{AgentState, commits_of, fetch_upstream, head_release};
 use ecconfigd_api::output::CheckoutResult;
 use ecconfigd_base::message::Message;
 use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_client::{Remote, SubclusterHead};
-use ecconfigd_fleet::agent::AgentMemory;
 use ecconfigd_momentum::Address;
 use ecconfigd_worktree::{
     MergeStrategy, Validators, WorkingCopy, WorkingCopyLock, WorkingCopyPaths,
@@ -107,8 +106,7 @@ fn create(
     fetch_upstream(session.agent(), remote, &working_copy, &commits)?;
     let plan = working_copy.plan(&commits, MergeStrategy::Abort)?;
     working_copy.updater(&lock).apply(plan, Validators::default())?;
-    let state = AgentState::with(AgentMemory::bootstrapped(checked_out(&working_copy)?, None));
-    state.store(&paths.state)?;
+    AgentState::reset(&paths.state)?;
     let head_of = |name: &str| heads.iter().find(|head| head.name == name).cloned();
     Ok(working_copy.subclusters().into_iter().filter_map(head_of).collect())
 }

@@ -1,6 +1,6 @@
 //! `eccfg takeover`: converts a Subversion working copy in place.
 
-use ecconfigd_agent::{AgentState, fetch_newest};
+use ecconfigd_agent::{AgentState, fetch_newest, first_contact};
 use ecconfigd_api::output::FilesResult;
 use ecconfigd_base::message::Message;
 use ecconfigd_base::package_switch::{self, SwitchStep};
@@ -8,7 +8,7 @@ use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_momentum::{Address, GLOBAL, RepoSource, subversion_repositories};
 use ecconfigd_settings::SETTINGS_FILE;
 use ecconfigd_worktree::{
-    Checkout, MergeStrategy, SVN, SvnCheckout, UpdateOutcome, Validators, WorkingCopy,
+    Checkout, MergeStrategy, SVN, Snapshots, SvnCheckout, UpdateOutcome, Validators, WorkingCopy,
     WorkingCopyLock, WorkingCopyPaths, take_over,
 };
 use git2::Oid;
@@ -136,7 +136,10 @@ fn convert(
     }
 
     let modes = take_over(&mut working_copy, &lock, &bases)?;
-    AgentState::already_loaded(&working_copy)?.store(&working_copy.paths.state)?;
+    AgentState::reset(&paths.state)?;
+    let snapshot = Snapshots::of(&mut working_copy, &lock)?.take()?;
+    let commits = Vec::from_iter(bases.iter().map(|(commit, _)| *commit));
+    first_contact(session.agent(), &mut working_copy, &lock, snapshot, &commits)?;
     result.changed.mark();
     warn_about_modes(session, &modes.changed, &modes.kept);
     Ok(())

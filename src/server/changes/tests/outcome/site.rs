@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::sync::Arc;
 use std::time::Duration;
 
 use ecconfigd_api::{AgentReport, NumberedCommit, Release, ReleaseId, RolloutAction, Timestamp};
@@ -13,7 +14,7 @@ use ecconfigd_changes::{
 };
 use ecconfigd_fleet::rollout::{
     ChangeLog, ChangeOptions, ChangePart, CommittedChange, NodeObservation, NodeTable, Planner,
-    PlannerCommand, PlannerInput, RepositoryHead, RolloutStates, replicated_status,
+    PlannerCommand, PlannerInput, RolloutState, RolloutStates, replicated_status, stable_global,
 };
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_momentum::GLOBAL;
@@ -83,6 +84,14 @@ impl ChangeLog for PushLog<'_> {
         let options =
             ChangeOptions { now: self.urgent.contains(&commit), ..ChangeOptions::default() };
         Vec::from_iter((parent != commit).then_some(CommittedChange { number: 0, parts, options }))
+    }
+
+    fn revision(&self, name: &str, commit: Id) -> Option<u64> {
+        self.store.get(name).ok()?.revision_of(commit)
+    }
+
+    fn unaffected_nodes(&self, _: &str, _: ReleaseId, _: ReleaseId) -> Arc<BTreeSet<String>> {
+        Arc::default()
     }
 
     fn changed_files(&self, name: &str, from: Id, to: Id) -> Option<BTreeSet<String>> {
@@ -433,7 +442,6 @@ impl TestSite {
         let Some(own) = pick(&self.known_commits(name), commit) else { return };
         let global = pick(&self.known_commits(GLOBAL), commit).unwrap();
         self.nodes.record(NodeObservation {
-            fetched: None,
             node: node(name, 1),
             subcluster: name.into(),
             seen: self.now,
@@ -450,7 +458,7 @@ impl TestSite {
         let settings = &active_settings(&self.store).unwrap().settings;
         let status = replicated_status(&self.states, |name| self.newest(name), settings, name);
         let subcluster = name.into();
-        let release = status.target(action)?;
+        let release = status.target(action)?.id();
         let by = ATTACKER.into();
         self.plan(
             Some(PlannerCommand::Control { subcluster, action, release, stop_time: None, by }),
@@ -462,9 +470,7 @@ impl TestSite {
     fn plan(&mut self, command: Option<PlannerCommand>, has_reports: bool) -> Option<()> {
         let head = |name: &str| {
             let Head { commit, revision } = self.head(name)?;
-            let ignored = (name == GLOBAL).then_some(SETTINGS);
-            let content = browse::content_id(&self.store.get(name).unwrap(), commit, ignored);
-            Some((name.to_owned(), RepositoryHead { commit, revision, content: content.unwrap() }))
+            Some((name.to_owned(), NumberedCommit { commit, revision }))
         };
         let heads: BTreeMap<_, _> = SUBCLUSTERS.into_iter().filter_map(head).collect();
         let active = active_settings(&self.store).unwrap();
@@ -497,9 +503,10 @@ impl TestSite {
         let mut releases = Vec::new();
         for name in self.names().into_iter().filter(|name| *name != GLOBAL) {
             let Some(newest) = self.newest(name) else { continue };
-            let state = self.states.get(name).cloned().unwrap_or_default();
-            releases
-                .extend([1, 2].map(|n| (name, state.assignment(&node(name, n), newest).release)));
+            let global = stable_global(self.states.values()).unwrap_or(newest.global);
+            let stand_in = RolloutState::new(Release { global, ..newest });
+            let state = self.states.get(name).unwrap_or(&stand_in);
+            releases.extend([1, 2].map(|n| (name, state.assignment(&node(name, n)).release)));
         }
         releases
     }

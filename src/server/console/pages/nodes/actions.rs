@@ -3,7 +3,7 @@
 use ecconfigd_api::{NodeState, RolloutAction, RolloutRequest};
 use ecconfigd_base::message::Message;
 use ecconfigd_control::fleet::FleetRow;
-use ecconfigd_control::rollouts::{self, assignment};
+use ecconfigd_control::rollouts;
 use ecconfigd_control::{Error, node_keys};
 use ecconfigd_http::response::Body;
 use ecconfigd_momentum::is_node_name;
@@ -26,8 +26,7 @@ pub(super) fn add_buttons(visit: &Visit, row: &FleetRow<'_>, page: &mut Page) {
     let may = |action| visit.visitor.caller.may(&visit.app, action);
     if may(Action::DirectRollout(subcluster)) {
         let form = HtmlForm::post("node", &visit.visitor.token).hidden("name", name);
-        let form =
-            form.hidden("s", subcluster).hidden("release", assigned(visit, subcluster, name));
+        let form = form.hidden("s", subcluster);
         page.action(if row.hold.is_some() {
             form.button(ButtonStyle::Plain, "unhold", "Unhold")
         } else {
@@ -38,14 +37,6 @@ pub(super) fn add_buttons(visit: &Visit, row: &FleetRow<'_>, page: &mut Page) {
         let href = url("remove-node", &[("name", &name)]);
         page.action(Phrase::button(ButtonStyle::Risky, "Remove…", href));
     }
-}
-
-/// Identifies the release that a hold would keep the node on.
-fn assigned(visit: &Visit, subcluster: &str, node: &str) -> String {
-    let release = assignment(&visit.app, subcluster, node, false).map(|assigned| assigned.release);
-    release
-        .map(|release| format!("{}-{}", release.own.commit, release.global.commit))
-        .unwrap_or_default()
 }
 
 /// The ID of the node's key, or an empty string.
@@ -73,10 +64,6 @@ pub(crate) fn change_hold(visit: &Visit) -> Result<Response<Body>, Error> {
         "unhold" => RolloutAction::Unhold,
         _ => return Err(Error::BadRequest("unknown node command".into())),
     };
-    // Otherwise, a hold could keep the node on a release that the visitor has not seen.
-    if visit.parameters.get("release") != assigned(visit, subcluster, name) {
-        return Err(outdated("the node has been assigned another release"));
-    }
     let request = RolloutRequest::for_node(command, name);
     runtime.block_on(rollouts::execute(app, caller, subcluster, request))?;
     Ok(see_other(&url("node", &[("name", &name)])))

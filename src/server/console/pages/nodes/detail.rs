@@ -81,7 +81,7 @@ fn meaning(state: NodeState) -> &'static str {
 fn failure(visit: &Visit, row: &FleetRow<'_>) -> Option<Card> {
     let reason = row.verdict.failure.as_deref()?;
     let rollout = SubclusterRollout::of(&visit.app, row.subcluster());
-    let stop = rollout.as_ref().and_then(|rollout| rollout.stop());
+    let stop = rollout.as_ref().and_then(|rollout| rollout.state.stop());
     let in_stop = stop.and_then(|stop| stop.nodes.iter().find(|failed| failed.node == row.node()));
     // The stop keeps the output after the node has stopped reporting it.
     let report = &row.received.report;

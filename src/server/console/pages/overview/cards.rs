@@ -122,11 +122,7 @@ fn stop_summary(status: &RolloutStatus, stop: &RolloutStop) -> Phrase {
     } else {
         format!(", because {} failed.", counted(stop.failed, "node"))
     };
-    let effect = if stop.reverts {
-        " Updated nodes revert to the stable release."
-    } else {
-        " Updated nodes keep this release."
-    };
+    let effect = " Updated nodes revert to the stable release.";
     Phrase::from("The rollout stopped ") + ago(stop.time.cast_signed()) + wave + cause + effect
 }
 

@@ -184,7 +184,7 @@ fn card(
     nodes: Option<&ByState<CountedNodes<'_>>>,
 ) -> Card {
     let name = &*status.subcluster;
-    let page = if status.state == RolloutPhase::None { "history" } else { "rollout" };
+    let page = if is_unsettled(status) { "rollout" } else { "history" };
     let card = Card::new(Phrase::link(name, url(page, &[("s", &name)])));
     let card = card.action(badge(visit, status, nodes));
     let card = match nodes {

@@ -19,7 +19,7 @@ pub(in crate::pages) fn add(
     subcluster: &str,
     undone: &SelectedChanges,
 ) -> HtmlForm {
-    let status = local_status(&visit.app, subcluster);
+    let status = local_status(&visit.app, subcluster).without_released();
     let mut waiting = included::revisions(&visit.app, &status);
     waiting.retain(|included| !undone.contains(&included.subcluster, included.revision));
     let rules = visit.app.settings().settings.rollout.of(subcluster).clone();

@@ -4,6 +4,7 @@ use ecconfigd_api::{ReleaseId, RolloutAction, RolloutRequest, RolloutStatus};
 use ecconfigd_control::{Error, rollouts};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_http::response::Body;
+use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::Action;
 use hyper::Response;
 use tokio::runtime::Handle;
@@ -43,7 +44,14 @@ pub(crate) fn buttons(visit: &Visit, status: &RolloutStatus) -> Phrase {
 }
 
 fn is_offered(visit: &Visit, status: &RolloutStatus, action: RolloutAction) -> bool {
-    action.applies_to(status.state)
+    let is_useful = match action {
+        RolloutAction::Retry => status.stop.is_some(),
+        RolloutAction::Pause => status.started.is_some(),
+        _ => true,
+    };
+    is_useful
+        && status.subcluster != GLOBAL
+        && action.applies_to(status.state)
         && rollouts::may_execute(&visit.app, &visit.visitor.caller, &status.subcluster, action)
 }
 
@@ -55,7 +63,9 @@ fn form(
     style: ButtonStyle,
     label: &str,
 ) -> Phrase {
-    let Some(ReleaseId { own, global }) = status.target(action) else { return Phrase::default() };
+    let Some(ReleaseId { own, global }) = status.target(action).map(|release| release.id()) else {
+        return Phrase::default();
+    };
     let mut form = HtmlForm::post("rollout", &visit.visitor.token).hidden("s", &status.subcluster);
     if let Some(stop) = &status.stop {
         form = form.hidden("stop_time", stop.time);
@@ -70,7 +80,8 @@ pub(crate) fn confirm_promotion(visit: &Visit) -> Result<Page, Error> {
         .block_on(visit.visitor.caller.authorize(&visit.app, Action::DirectRollout(name)))?;
     let back = url("rollout", &[("s", &name)]);
     let shown = ShownRollout::current(visit, name);
-    let Some(shown) = shown.filter(|shown| RolloutAction::Promote.applies_to(shown.status.state))
+    let Some(mut shown) =
+        shown.filter(|shown| RolloutAction::Promote.applies_to(shown.status.state))
     else {
         let mut page = Page::new("Nothing to promote");
         page.add(EmptyState::new(
@@ -79,6 +90,8 @@ pub(crate) fn confirm_promotion(visit: &Visit) -> Result<Page, Error> {
         ));
         return Ok(page);
     };
+    // A promotion takes along the queued changes.
+    shown.release = shown.status.target(RolloutAction::Promote).unwrap_or(shown.release);
     let status = &shown.status;
     let revision = shown.release.own.revision;
     let mut page = Page::new(format!("Promote {name} r{revision} to all nodes?"));
@@ -95,7 +108,7 @@ pub(crate) fn confirm_promotion(visit: &Visit) -> Result<Page, Error> {
     );
     let card = Card::new("This skips the remaining waves").toned(Tone::Warning);
     let effect = "All nodes that are not held install the release at once, even during a freeze or \
-                  outside a maintenance window. Failed nodes and gates no longer stop it.";
+                  outside a maintenance window. It stops only if more than half of the mail servers fail.";
     let buttons = vec![confirm, Phrase::button(ButtonStyle::Plain, "Cancel", back)];
     page.add(card.with(Paragraph::of(effect)).with(ButtonRow { buttons }));
 

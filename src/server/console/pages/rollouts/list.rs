@@ -9,7 +9,6 @@ use ecconfigd_control::{Error, rollouts};
 use ecconfigd_momentum::GLOBAL;
 
 use super::badges::{is_unsettled, outcome_badge};
-use super::shown::base_of;
 use super::{next_step, rollout_badge};
 use crate::html::{ButtonStyle, Card, HtmlForm, HtmlTable, Page, Phrase};
 use crate::pages::phrases::ago;
@@ -37,21 +36,23 @@ pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
 
     let statuses = Vec::from_iter(names.iter().map(|name| visit.rollout(name)));
     let table = current(visit, &statuses)
-        .or_empty("No rollout is in progress", idle_explanation(&statuses));
+        .or_empty("No rollout is in progress", idle_explanation(visit, &statuses));
     page.section("Current", table);
     page.add(past_card(visit, &names));
     Ok(page)
 }
 
-fn idle_explanation(statuses: &[RolloutStatus]) -> Phrase {
+fn idle_explanation(visit: &Visit, statuses: &[RolloutStatus]) -> Phrase {
     let frozen: Vec<&str> = statuses
         .iter()
         .filter(|status| status.freeze)
         .map(|status| status.subcluster.as_str())
         .collect();
+    let settings = &visit.app.settings().settings;
     if !frozen.is_empty() {
         format!("A freeze holds back new changes to {}.", frozen.join(", ")).into()
-    } else if statuses.iter().all(|status| status.state == RolloutPhase::None) {
+    } else if statuses.iter().all(|status| settings.rollout.of(&status.subcluster).waves.is_empty())
+    {
         Phrase::from("All nodes get each revision at once. To roll out in waves, add ")
             + Phrase::typed(r#"rollout { waves = ( "10%" "50%" ) }"#)
             + " to "
@@ -67,15 +68,11 @@ fn past_card(visit: &Visit, names: &[&str]) -> Card {
         Vec::from_iter(names.iter().map(|name| (*name, rollouts::history(&visit.app, name))));
     let mut past = Vec::new();
     for (name, history) in &histories {
-        for (index, record) in history.iter().enumerate() {
-            let earlier = &history[index + 1..];
-            past.push((*name, record, earlier));
-        }
+        past.extend(history.iter().map(|record| (*name, record)));
     }
-    past.sort_by_key(|(_, record, _)| Reverse(record.ended));
+    past.sort_by_key(|(_, record)| Reverse(record.ended));
     let (shown, links) = visit.paged(past.len(), ROWS);
-    let rows =
-        past[shown].iter().map(|(name, record, earlier)| past_row(visit, name, record, earlier));
+    let rows = past[shown].iter().map(|(name, record)| past_row(visit, name, record));
     let table = HtmlTable::new(["Rollout", "Change", "Outcome", "Started", "Duration"], rows);
     let table = table.or_empty(
         "No rollout has ended yet",
@@ -116,20 +113,14 @@ fn current(visit: &Visit, statuses: &[RolloutStatus]) -> HtmlTable {
     HtmlTable::new(["Rollout", "Change", "State", "Progress"], statuses.into_iter().filter_map(row))
 }
 
-fn past_row(
-    visit: &Visit,
-    name: &str,
-    record: &RolloutRecord,
-    earlier: &[RolloutRecord],
-) -> [Phrase; 5] {
+fn past_row(visit: &Visit, name: &str, record: &RolloutRecord) -> [Phrase; 5] {
     let revision = record.release.own.revision;
-    let base = base_of(visit, name, record, earlier.iter());
     let href = url("rollout", &[("s", &name), ("r", &revision), ("started", &record.started)]);
     let reason =
         record.reason.as_ref().map(|reason| Phrase::marked("detail", &shorten(reason, MAX_REASON)));
     [
         Phrase::link(format_args!("{name} r{revision}"), href),
-        change(visit, name, record.release, Some(base)),
+        change(visit, name, record.release, Some(record.base)),
         Phrase::join(" ", [outcome_badge(record.outcome)].into_iter().chain(reason)),
         ago(record.started.cast_signed()),
         duration(record.ended.saturating_sub(record.started)).into(),

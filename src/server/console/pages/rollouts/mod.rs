@@ -54,9 +54,9 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
 fn missing(name: &str, revision: u64) -> Page {
     let mut page = Page::live(format!("Rollout of {name}"));
     page.breadcrumbs = breadcrumbs(name, revision);
-    let next = Phrase::from(
-        "The revision was released without waves, was part of a later rollout, or is too old. ",
-    ) + Phrase::link("Show the history", url("history", &[("s", &name)]));
+    let next =
+        Phrase::from("The revision needed no rollout, was part of another one, or is too old. ")
+            + Phrase::link("Show the history", url("history", &[("s", &name)]));
     page.add(EmptyState::new("No rollout is recorded", next));
     page
 }

@@ -58,17 +58,16 @@ pub(super) fn add_state(shown: &ShownRollout, page: &mut Page) {
 fn outcome_notice(record: &RolloutRecord) -> Notice {
     let took = duration(record.ended.saturating_sub(record.started));
     let (tone, text) = match record.outcome {
-        RolloutOutcome::Complete => (Tone::Good, format!("All waves passed in {took}.")),
-        RolloutOutcome::Promoted => (Tone::Good, "The remaining waves were skipped.".into()),
-        RolloutOutcome::Immediate => {
-            (Tone::Good, "All nodes were assigned the release at once.".into())
-        }
-        RolloutOutcome::Undo => (
+        RolloutOutcome::Complete if record.is_direct => (
             Tone::Good,
-            "The release restored files that had been stable, so it needed no waves.".into(),
+            format!("All nodes were assigned the release together. It was stable after {took}."),
         ),
-        RolloutOutcome::Superseded => {
-            (Tone::Neutral, format!("A newer release replaced it after {took}."))
+        RolloutOutcome::Complete => (Tone::Good, format!("All waves passed in {took}.")),
+        RolloutOutcome::Undone => {
+            (Tone::Neutral, format!("One of its changes was undone after {took}."))
+        }
+        RolloutOutcome::Replaced => {
+            (Tone::Neutral, format!("A newer release or a promotion replaced it after {took}."))
         }
         RolloutOutcome::Stopped | RolloutOutcome::Aborted => {
             (Tone::Bad, format!("The rollout stopped after {took}."))
@@ -183,11 +182,7 @@ fn stop_card(status: &RolloutStatus, stop: &RolloutStop) -> Card {
         .completed
         .map(|revision| revision_link(&status.subcluster, revision))
         .unwrap_or_default();
-    let effect = if stop.reverts {
-        Phrase::from("Updated nodes revert to ") + stable + "."
-    } else {
-        Phrase::from("Updated nodes keep the release, and the others stay on ") + stable + "."
-    };
+    let effect = Phrase::from("Updated nodes revert to ") + stable + ".";
     card.with(Paragraph::muted(
         effect + " Revert the change, or retry the rollout, with or without a fix.",
     ))
@@ -195,9 +190,8 @@ fn stop_card(status: &RolloutStatus, stop: &RolloutStop) -> Card {
 
 pub(super) fn add_waves(shown: &ShownRollout, page: &mut Page) {
     let status = &shown.status;
-    let is_empty = |wave: &WaveStatus| groups(wave).iter().all(|group| group.count == 0);
     // The nodes of a rollout of `global` are in the waves of its subclusters.
-    if !status.subclusters.is_empty() && status.plan.iter().all(is_empty) {
+    if status.subcluster == GLOBAL {
         return;
     }
     if status.plan.is_empty() {
@@ -216,7 +210,6 @@ fn wave_card(status: &RolloutStatus, number: usize, wave: &WaveStatus) -> Card {
         _ if status.state == RolloutPhase::Paused => Phrase::badge(Tone::Warning, "Paused"),
         WaveState::Updating => Phrase::badge(Tone::Active, "Updating"),
         WaveState::Baking => Phrase::badge(Tone::Active, "Baking"),
-        WaveState::Verifying => Phrase::badge(Tone::Active, "Verifying"),
     };
     let card = Card::new(format!("{number} · {}", wave.name)).action(badge);
     let groups = groups(wave);

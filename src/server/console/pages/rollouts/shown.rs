@@ -5,7 +5,7 @@ use ecconfigd_control::{Error, included, rollouts};
 use ecconfigd_momentum::GLOBAL;
 use tokio::runtime::Handle;
 
-use super::badges::{has_succeeded, is_unsettled, record_of};
+use super::badges::{is_unsettled, record_of};
 use crate::visit::Visit;
 
 pub(super) struct ShownRollout {
@@ -24,37 +24,6 @@ pub(super) struct ChangedRange<'a> {
     pub(super) name: &'a str,
     pub(super) from: u64,
     pub(super) to: u64,
-}
-
-/// The release that was stable before a past rollout. `earlier` are the older records, newest first. If none of them
-/// succeeded, only the revision numbers are set, to those before the first attempt.
-pub(super) fn base_of<'a>(
-    visit: &Visit,
-    name: &str,
-    record: &'a RolloutRecord,
-    earlier: impl Iterator<Item = &'a RolloutRecord>,
-) -> Release {
-    let mut first = record;
-    for older in earlier {
-        if has_succeeded(older.outcome) {
-            return older.release;
-        }
-        first = older;
-    }
-    let mut base = first.release;
-    let global = rollouts::state_of(&visit.app, GLOBAL);
-    // A change to `global` starts a rollout in `global` too.
-    let changes_global = global
-        .history()
-        .iter()
-        .any(|other| other.started == first.started && other.release.global == base.global);
-    if changes_global {
-        base.global.revision = base.global.revision.saturating_sub(1);
-    }
-    if name == GLOBAL || !changes_global {
-        base.own.revision = base.own.revision.saturating_sub(1);
-    }
-    base
 }
 
 fn wave_starts(record: &RolloutRecord) -> Vec<u64> {
@@ -87,7 +56,7 @@ impl ShownRollout {
             (None, Some(revision)) => record_of(&history, revision),
             (None, None) => history.first(),
         };
-        Ok(record.map(|record| Self::past(visit, name, record, &history)))
+        Ok(record.map(|record| Self::past(visit, name, record)))
     }
 
     /// The rollout that is in progress, waiting or stopped. Blocks.
@@ -97,14 +66,11 @@ impl ShownRollout {
             return None;
         }
         let release = status.release?;
-        let state = rollouts::state_of(&visit.app, name);
+        let state = rollouts::state_of(&visit.app, name)?;
         status.includes = included::revisions(&visit.app, &status);
         let is_stopped = status.state == RolloutPhase::Stopped;
-        let record = state
-            .history()
-            .first()
-            .filter(|latest| is_stopped && latest.release == release)
-            .cloned();
+        let record =
+            state.history.first().filter(|latest| is_stopped && latest.release == release).cloned();
         if let Some(record) = &record {
             status.started = Some(record.started);
         }
@@ -112,12 +78,11 @@ impl ShownRollout {
         Some(Self { release, status, record, is_current: true, wave_starts })
     }
 
-    fn past(visit: &Visit, name: &str, record: &RolloutRecord, history: &[RolloutRecord]) -> Self {
-        let earlier = history.iter().skip_while(|newer| *newer != record).skip(1);
+    fn past(visit: &Visit, name: &str, record: &RolloutRecord) -> Self {
         let mut status = RolloutStatus {
             subcluster: name.to_owned(),
             release: Some(record.release),
-            stable: Some(base_of(visit, name, record, earlier)),
+            stable: Some(record.base),
             started: Some(record.started),
             gates: Vec::from_iter(record.gates.clone()),
             ..RolloutStatus::default()

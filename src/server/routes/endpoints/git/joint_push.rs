@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_changes::MAX_FINDINGS;
 use ecconfigd_control::limits::MAX_PUSH_BODY;
-use ecconfigd_control::push::{JointPush, Push, RolloutNotice};
+use ecconfigd_control::push::{JointPush, Push};
 use ecconfigd_git::protocol::{JOINT_PUSH_TYPE, Service};
 use ecconfigd_http::WorkPermit;
 use ecconfigd_http::limits::SMALL_RESPONSE;
@@ -45,7 +45,6 @@ pub(crate) async fn post(call: Call<'_>, subcluster: Arc<Subcluster>) -> Handler
 
     // Reserved up front, because the reports must be sent once the pushes have been applied.
     let report_share = server.response_quota.reserve(caller, SMALL_RESPONSE + 2 * MAX_FINDINGS)?;
-    let notice = RolloutNotice::new(app, subcluster.name().as_str());
     let worker = app.clone();
     let pusher = caller.clone();
     let work = move |sender: Sender<_>, _: &mut WorkPermit| {
@@ -57,7 +56,7 @@ pub(crate) async fn post(call: Call<'_>, subcluster: Arc<Subcluster>) -> Handler
     };
 
     let reports = app.pools.pushes.acquire_for(caller).await?.run_with_permit(work).await??;
-    let reports = notice.add_to(app, caller, reports).await;
+    let reports = reports.with_notice(app, caller).await;
     let mut response = git::service_response(Service::ReceivePack, "result", full(reports));
     response.extensions_mut().insert(report_share);
     Ok(response)

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_changes::MAX_FINDINGS;
 use ecconfigd_control::limits::MAX_PUSH_BODY;
-use ecconfigd_control::push::{Push, RolloutNotice};
+use ecconfigd_control::push::Push;
 use ecconfigd_git::protocol::Service;
 use ecconfigd_http::WorkPermit;
 use ecconfigd_http::limits::SMALL_RESPONSE;
@@ -38,7 +38,6 @@ pub(crate) async fn post(call: Call<'_>, subcluster: Arc<Subcluster>) -> Handler
 
     // Reserved up front, because the report must be sent once the push has been applied.
     let report_share = server.response_quota.reserve(caller, SMALL_RESPONSE + MAX_FINDINGS)?;
-    let notice = RolloutNotice::new(app, subcluster.name().as_str());
     let worker = app.clone();
     let pusher = caller.clone();
     let work = move |sender: Sender<_>, permit: &mut WorkPermit| {
@@ -62,7 +61,7 @@ pub(crate) async fn post(call: Call<'_>, subcluster: Arc<Subcluster>) -> Handler
     };
 
     let report = app.pools.pushes.acquire_for(caller).await?.run_with_permit(work).await??;
-    let report = notice.add_to(app, caller, report).await;
+    let report = report.with_notice(app, caller).await;
     let mut response = git::service_response(Service::ReceivePack, "result", full(report));
     response.extensions_mut().insert(report_share);
     Ok(response)

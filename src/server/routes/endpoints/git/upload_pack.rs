@@ -82,12 +82,6 @@ async fn fetch(
     request: FetchRequest,
     end: Option<BatchEnd>,
 ) -> Result<Body, Error> {
-    if let Some(node) = caller.node()
-        && let Some(commit) = request.wants.first()
-    {
-        app.nodes.local.note_fetch(&node.name, *commit);
-    }
-
     let request = Arc::new(request);
     let result = loop {
         let shared = app.clone();

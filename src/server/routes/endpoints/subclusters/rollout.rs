@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ecconfigd_api::{NodeSample, RolloutOutcome, RolloutPhase, RolloutStatus, query};
+use ecconfigd_api::{NodeSample, RolloutOutcome, RolloutStatus, query};
 use ecconfigd_control::{App, Caller, Error, included, rollouts};
 use ecconfigd_policy::access::Action;
 
@@ -27,7 +27,7 @@ pub(crate) async fn control(call: Call<'_>) -> HandlerResult {
 /// The status with the revisions that are not stable yet, as far as the caller may see it.
 async fn status_for(app: &Arc<App>, caller: &Caller, name: &str) -> RolloutStatus {
     let mut status = rollouts::status(app, name).await;
-    if status.state != RolloutPhase::None && status.queued.or(status.release) != status.stable {
+    if status.queued.or(status.release) != status.stable {
         let worker = app.clone();
         let range = status.clone();
         let read = move || included::revisions(&worker, &range);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ecconfigd_api::query::{flag, parameters};
-use ecconfigd_api::{Assignment, AssignmentKind, NumberedCommit, ReleaseId, SubclusterHead};
+use ecconfigd_api::{NumberedCommit, SubclusterHead};
 use ecconfigd_control::changes::ChangeListener;
 use ecconfigd_control::rollouts::SubclusterRollout;
 use ecconfigd_control::subclusters::accepted;
@@ -13,44 +13,19 @@ use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::{RUNNING, Snapshot};
 use hyper::StatusCode;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use crate::endpoints::files::conditional::TaggedContent;
 use crate::endpoints::{Call, HandlerResult};
 use crate::request::json;
 
-/// How long an order to revert waits if the node seems to have nothing to revert. A stop ends the long polls of all
-/// nodes, and their responses and new reports would delay the nodes that run the stopped release. The order cannot be
-/// left out, because the node may have run `eccfg pull --now` since its report.
-const IDLE_REVERT_DELAY: Duration = Duration::from_millis(500);
-
 /// A node that requests its assignment instead of the newest revisions.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct PollingNode {
+    /// In lower case.
     pub(super) name: String,
-    /// Whether to include [`ecconfigd_api::Assignment::newest`].
-    pub(super) wants_newest: bool,
-    /// The release that the node reported in this request.
-    pub(super) current: Option<ReleaseId>,
-}
-
-impl PollingNode {
-    /// Whether the assignment would move the node onto a release whose rollout is not complete.
-    fn would_install_candidate(&self, assignment: &Assignment) -> bool {
-        let target = match (assignment.kind, assignment.newest) {
-            (AssignmentKind::Newest, _) | (AssignmentKind::Held, None) => return false,
-            (_, newest) => newest.unwrap_or(assignment.release).id(),
-        };
-        target != assignment.stable.id() && self.current != Some(target)
-    }
-
-    /// [`ecconfigd_api::Assignment::reverted_at`], if the node is assigned the stable release and already runs it.
-    fn reverted_at_if_idle(&self, heads: &[SubclusterHead]) -> Option<u64> {
-        let assignment = heads.iter().find_map(|head| head.assignment.as_ref())?;
-        let is_idle = assignment.kind == AssignmentKind::Stable
-            && self.current == Some(assignment.release.id());
-        is_idle.then_some(assignment.reverted_at)
-    }
+    /// Whether it is new, and wants the stable release whatever is rolling out.
+    pub(super) wants_stable: bool,
 }
 
 /// The newest revision.
@@ -81,7 +56,11 @@ fn assign(
     let assigned = |name: &str| {
         let rollout =
             SubclusterRollout::of_snapshots(app, name, snapshot(name)?, snapshot(GLOBAL)?)?;
-        Some(rollout.assignment(&node.name, node.wants_newest))
+        if node.wants_stable {
+            Some(rollout.stable_assignment(&node.name))
+        } else {
+            rollout.assignment(&node.name)
+        }
     };
 
     let non_global_count = heads.iter().filter(|head| head.name != GLOBAL).count();
@@ -89,8 +68,7 @@ fn assign(
     for head in heads.iter_mut().filter(|head| head.name != GLOBAL) {
         let Some(assignment) = assigned(&head.name) else {
             // Without `global` there is no assignment, and the newest revision may be unproven.
-            let state = snapshot(&head.name).and_then(|own| own.overrides.rollout.as_ref());
-            if snapshot(GLOBAL).is_none() && state.is_some_and(|state| !state.follows_newest()) {
+            if snapshot(GLOBAL).is_none() {
                 *head = SubclusterHead { name: head.name.clone(), ..unreadable_head(GLOBAL) };
             }
             continue;
@@ -169,21 +147,12 @@ pub(crate) async fn get(call: Call<'_>) -> HandlerResult {
 /// node. Never blocks.
 ///
 /// # Errors
-/// If a named subcluster does not exist, or this server knows that it lacks changes, or it has no leader and would
-/// move the node onto a candidate.
+/// If a named subcluster does not exist, or this server knows that it lacks changes.
 pub(super) fn status_list(
     app: &Arc<App>,
     names: &[String],
     node: Option<&PollingNode>,
 ) -> Result<TaggedContent, Error> {
-    Ok(TaggedContent::new(json::line(&heads(app, names, node)?)))
-}
-
-fn heads(
-    app: &Arc<App>,
-    names: &[String],
-    node: Option<&PollingNode>,
-) -> Result<Vec<SubclusterHead>, Error> {
     if let Some(impairment) = app.log.health().poll_rejection(false) {
         return Err(Error::Impaired(impairment));
     }
@@ -227,21 +196,26 @@ fn heads(
     }
     if let Some(node) = node {
         assign(app, &mut list, &readable, node);
-        // A server without a leader may have missed the stop of the rollout. Assigning the stable release instead would
-        // be an order that no leader has given.
-        if let Some(assignment) = list.iter().find_map(|head| head.assignment.as_ref())
-            && node.would_install_candidate(assignment)
-            && let Some(impairment) = app.log.health().poll_rejection(true)
-            && !app.log.health().current().has_leader
-        {
-            return Err(Error::Impaired(impairment));
-        }
     }
-    Ok(list)
+    Ok(TaggedContent::new(json::line(&list)))
+}
+
+/// Rejects a request for an assignment if this server has no leader, because it may have missed a stop. The node then
+/// tries another server.
+pub(super) fn require_leader(app: &App, node: Option<&PollingNode>) -> Result<(), Error> {
+    let health = app.log.health();
+    match health.poll_rejection(true) {
+        Some(impairment)
+            if node.is_some_and(|node| !node.wants_stable) && !health.current().has_leader =>
+        {
+            Err(Error::Impaired(impairment))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Waits until the status has a tag other than `known`, and returns the new status. Returns the unchanged status on
-/// timeout or shutdown. See also [`IDLE_REVERT_DELAY`].
+/// timeout or shutdown.
 ///
 /// # Errors
 /// If one of the subclusters is deleted.
@@ -256,8 +230,6 @@ pub(super) async fn wait_for_change(
     let timed_out = sleep(limit);
     let drained = drain.requested();
     tokio::pin!(timed_out, drained);
-    // `reverted_at_if_idle` of the status that the client has. A later one is an order that the node does not seem to need.
-    let mut known_revert = None;
     let mut has_waited = false;
     loop {
         // Subscribe before reading, so that no change is missed in between.
@@ -265,22 +237,8 @@ pub(super) async fn wait_for_change(
             Some(_) => ChangeListener::for_assignments(app, names),
             None => ChangeListener::new(app, names),
         };
-        let (status, revert) = {
-            let heads = heads(app, names, node)?;
-            let revert = node.and_then(|node| node.reverted_at_if_idle(&heads));
-            (TaggedContent::new(json::line(&heads)), revert)
-        };
-
-        if status.tag() == known {
-            known_revert = revert;
-        } else if let Some(node) = node
-            && known_revert.is_some()
-            && revert > known_revert
-        {
-            tracing::trace!("delaying the order to revert for {:?}", node.name);
-            let deadline = timed_out.deadline().min(Instant::now() + IDLE_REVERT_DELAY);
-            timed_out.as_mut().reset(deadline);
-        } else {
+        let status = status_list(app, names, node)?;
+        if status.tag() != known {
             return Ok(status);
         }
 

@@ -10,13 +10,13 @@ use ecconfigd_control::limits::{MAX_LONG_POLL, MAX_QUERY_SUBCLUSTERS};
 use ecconfigd_control::{App, Caller, Error, node_identity, rollouts};
 use ecconfigd_http::RequestBody;
 use ecconfigd_http::response::{Body, JSON};
-use ecconfigd_momentum::GLOBAL;
+use ecconfigd_momentum::{GLOBAL, is_node_name};
 use ecconfigd_policy::access::Action;
 use headers::HeaderMapExt;
 use hyper::{Method, Request, Response};
 
 use super::event_stream;
-use super::status::{PollingNode, status_list, wait_for_change};
+use super::status::{PollingNode, require_leader, status_list, wait_for_change};
 use crate::endpoints::dispatch::CONSISTENT;
 use crate::endpoints::members;
 use crate::endpoints::url::has_word;
@@ -33,12 +33,14 @@ pub(crate) struct StatusQuery {
     wait: Duration,
     /// If set, the revisions assigned to this node are returned instead of the newest ones.
     node: Option<PollingNode>,
+    /// Whether the node first joins the current wave.
+    joins_wave: bool,
     /// Whether the client takes the response as proof that there is nothing newer.
     is_consistent: bool,
 }
 
 impl StatusQuery {
-    /// Parses `name=`, `wait=`, `rollouts=` and `newest=`.
+    /// Parses `name=`, `wait=`, `rollouts=`, `stable` and `join`.
     ///
     /// # Errors
     /// [`Error::BadRequest`] if a value is malformed or there are too many subclusters.
@@ -48,14 +50,13 @@ impl StatusQuery {
             Some(text) => seconds(&text)?,
             None => Duration::ZERO,
         };
-        let wants_newest = parameter(query, "newest")?.is_some_and(|value| value == "1");
         let node = parameter(query, "rollouts")?.map(|name| PollingNode {
-            name,
-            wants_newest,
-            current: None,
+            name: name.to_ascii_lowercase(),
+            wants_stable: has_word(query, "stable"),
         });
+        let joins_wave = has_word(query, "join");
         let is_consistent = has_word(query, CONSISTENT);
-        Ok(Self { names: distinct(names)?, wait, node, is_consistent })
+        Ok(Self { names: distinct(names)?, wait, node, joins_wave, is_consistent })
     }
 
     /// Responds immediately, as a long poll, or with an event stream.
@@ -83,8 +84,15 @@ impl StatusQuery {
         if names.is_empty() && caller.actor().is_confined() {
             names = visible_names(app, caller);
         }
-        let current = report.as_ref().map(|report| report.agent.current);
-        let node = self.node.map(|node| PollingNode { current, ..node });
+        let node = self.node;
+        // Any web page can make a browser send a GET.
+        if let Some(node) = node.as_ref().filter(|node| self.joins_wave && is_node_name(&node.name))
+            && let Some(own) = names.iter().find(|name| *name != GLOBAL)
+            && *request.method() == Method::POST
+            && caller.may(app, Action::Report)
+        {
+            Box::pin(rollouts::join(app, caller, own, &node.name)).await?;
+        }
         if self.is_consistent && node.is_some() {
             Box::pin(require_planned(app, &names)).await?;
         }
@@ -96,6 +104,7 @@ impl StatusQuery {
             let machine = headers.get(MACHINE).and_then(|value| value.to_str().ok());
             node_identity::receive_report(app, caller, *report, machine)?;
         }
+        require_leader(app, node.as_ref())?;
 
         if *request.method() == Method::GET && event_stream::is_wanted(headers) {
             let share = app.quotas.long_polls.take(caller.client, 1)?;
@@ -124,6 +133,7 @@ impl StatusQuery {
             }
         });
         let status = long_poll.await?;
+        require_leader(app, node.as_ref())?;
         let is_known = status.tag() == known;
         Ok(status.respond(is_known, JSON))
     }

@@ -15,7 +15,7 @@ use crate::cli::args::LogOptions;
 use crate::cli::paths::{resolve, versioned_path};
 use crate::cli::selection::{only_revision, split_revision, take_revisions};
 use crate::connection::best_effort::try_subcluster_head;
-use crate::history::{History, RevisionRange, accepted_changes, date_of, has_time};
+use crate::history::{History, RangeArgument, accepted_changes, date_of, has_time};
 use crate::output::Output;
 use crate::output::printer::{CommandReport, Printer};
 use crate::session::Session;
@@ -138,7 +138,7 @@ fn only_checkout<'w>(
 
 /// Whether `-r` selects particular revisions. A time may also match unpulled ones, and those of `global`.
 fn names_revisions(options: &LogOptions) -> bool {
-    options.revision.as_deref().is_some_and(|range| !RevisionRange::parse(range).is_by_time())
+    options.revision.as_deref().is_some_and(|range| !RangeArgument::parse(range).is_by_time())
 }
 
 /// Names a path that has never existed, or says that the filters match nothing.

@@ -6,7 +6,7 @@ use git2::Commit;
 
 use crate::Error;
 use crate::cli::args::LogOptions;
-use crate::history::{FollowedPath, History, RevisionRange, decode};
+use crate::history::{FollowedPath, History, RangeArgument, decode};
 
 pub struct SelectedRevision {
     pub number: usize,
@@ -65,7 +65,7 @@ impl Span {
     /// Resolves the argument of `-r`. `3:7` ascends, `7:3` descends, and `3..7` descends and omits revision 3.
     /// Either end may be a date, which can cover several revisions.
     fn new(history: &History<'_>, range: Option<&str>) -> Result<Self, Error> {
-        let Some(range) = range.map(RevisionRange::parse) else {
+        let Some(range) = range.map(RangeArgument::parse) else {
             return Ok(Self { oldest: 1, newest: history.newest(), is_ascending: false });
         };
         let from = match history.covered_by(range.from) {

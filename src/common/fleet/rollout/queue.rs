@@ -1,0 +1,214 @@
+//! When a rollout starts, is replaced, and ends.
+//!
+//! Each subcluster has one queue. A candidate is always its newest revision together with the newest revision of
+//! `global`. That is the only combination that was validated, and it cannot contain half of a change.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use ecconfigd_api::{RolloutOutcome, Timestamp, WaitReason};
+use ecconfigd_momentum::GLOBAL;
+
+use super::change::{self, CommittedChange, PendingChange};
+use super::planner::{PlannerInput, RolloutEvent, SubclusterDraft};
+use super::progress::{Tally, Timers};
+use super::state::{Rollout, RolloutState};
+use super::waves::{self, WaveDecision};
+use super::{plan, stops, windows};
+
+/// For how long commits can replace the candidate. Later ones wait, so that a busy job cannot prevent a result.
+const REPLACEABLE_FOR: Duration = Duration::from_secs(600);
+
+/// Moves a subcluster to its newest release, and applies the undos among the new changes. Returns whether one of those
+/// changes asks for a retry.
+pub(super) fn follow_commits(draft: &mut SubclusterDraft<'_>) -> bool {
+    let Some(newest) = draft.input.newest(draft.name) else { return false };
+    let before = std::mem::replace(&mut draft.state.newest, newest);
+    // If root has moved `boot` back, these numbers will belong to other revisions.
+    draft.state.withdrawn.own.retain(|range| range.last < newest.own.revision);
+    draft.state.withdrawn.global.retain(|range| range.last < newest.global.revision);
+
+    let arrived = change::between(draft.input.log, draft.name, before.id(), newest.id());
+    for undo in arrived.iter().filter(|change| !change.options.reverts.is_empty()) {
+        apply_undo(draft, undo);
+    }
+    arrived.iter().any(|change| change.options.retry)
+}
+
+/// Withdraws the revisions between the undone changes and their undo, and has the nodes forget their failures.
+fn apply_undo(draft: &mut SubclusterDraft<'_>, undo: &CommittedChange) {
+    let log = draft.input.log;
+    let oldest_undone = |name: &str| {
+        undo.options.reverts.iter().filter_map(|commit| log.revision(name, *commit)).min()
+    };
+    let revision_of_undo = |name: &str| log.revision(name, undo.part(name)?.commit);
+    let until = [draft.name, GLOBAL].map(|name| revision_of_undo(name).unwrap_or(0));
+    draft.state.withdraw(oldest_undone(draft.name), oldest_undone(GLOBAL), until);
+    draft.state.retries += 1;
+}
+
+/// Makes the next decision for a subcluster. Returns false if it has to wait.
+pub(super) fn step(draft: &mut SubclusterDraft<'_>, timers: &mut Timers) -> bool {
+    let input = draft.input;
+    let pending = draft.pending(draft.state.newest);
+    apply_current_facts(draft, &pending);
+    if pending.is_empty() {
+        let was_idle = draft.state.stable == draft.state.newest && draft.state.rollout.is_none();
+        draft.state.end_rollout(RolloutOutcome::Undone, input.now);
+        draft.state.stable = draft.state.newest;
+        return !was_idle;
+    }
+
+    let Some(tally) = Tally::update(input, draft.name, draft.state, timers) else {
+        let Some(is_direct) = next_rollout(draft, &pending, false) else { return false };
+        start(draft, is_direct, None);
+        return true;
+    };
+    let decision = waves::decide(&tally);
+    let is_blocked = decision == WaveDecision::Wait(WaitReason::MailServer);
+    let reached = tally.counted_by_wave();
+    let candidate = tally.rollout.candidate;
+    let replaceable_until = tally.rollout.replaceable_until;
+    if let Some(rollout) = &mut draft.state.rollout {
+        for (wave, nodes) in rollout.waves.iter_mut().zip(reached) {
+            wave.nodes = nodes;
+        }
+    }
+
+    if let WaveDecision::Stop(cause) = decision {
+        stops::stop_rollout(draft, cause);
+    } else if let Some(is_direct) = next_rollout(draft, &pending, is_blocked) {
+        start(draft, is_direct, Some(replaceable_until));
+    } else if !is_subset(&draft.pending(candidate), &pending) {
+        draft.state.end_rollout(RolloutOutcome::Undone, input.now);
+    } else {
+        if is_blocked && !timers.is_blocked {
+            draft.emit(RolloutEvent::Blocked(candidate));
+        }
+        timers.is_blocked = is_blocked;
+        return waves::apply(draft, decision);
+    }
+    true
+}
+
+/// Updates the parts of the state that follow from the settings and the `pending` changes. Members other than the
+/// leader need them for assignments and the status, and cannot wait for a repository to be read.
+fn apply_current_facts(draft: &mut SubclusterDraft<'_>, pending: &[PendingChange]) {
+    let SubclusterDraft { input, name, .. } = *draft;
+    let state = &mut *draft.state;
+    let settings = input.settings.rollout.of(name);
+    let is_direct = state.rollout.as_ref().map(|rollout| rollout.is_direct);
+    // A new leader may not have the reports yet, but knows how many nodes have keys.
+    let nodes = input.nodes.of(name).len().max(input.keys.get(name).copied().unwrap_or(0));
+    state.bake = plan::bake(settings, is_direct.unwrap_or(settings.waves.is_empty()));
+    state.traffic_interval =
+        plan::traffic_interval(settings, nodes).filter(|_| is_direct == Some(false));
+
+    let latest = state.candidate().unwrap_or(state.stable);
+    state.has_queued = !input.log.pending(name, latest.id(), state.newest.id()).is_empty();
+    state.has_pending_global = pending.iter().any(|change| change.global.is_some());
+}
+
+fn is_subset(changes: &[PendingChange], others: &[PendingChange]) -> bool {
+    changes.iter().all(|change| change.is_among(others))
+}
+
+/// Whether the queued changes can start a rollout now, and if so, whether that is direct. It replaces the one in
+/// progress, which may be blocked.
+fn next_rollout(
+    draft: &SubclusterDraft<'_>,
+    pending: &[PendingChange],
+    is_blocked: bool,
+) -> Option<bool> {
+    let SubclusterDraft { input, name, .. } = *draft;
+    let state = &*draft.state;
+    let rollout = state.rollout.as_ref();
+    let is_paused = rollout.is_some_and(|rollout| rollout.paused_by.is_some());
+    if !state.has_queued || !state.stops.is_empty() || is_paused {
+        return None;
+    }
+    if is_urgent(pending, &draft.pending(state.released())) {
+        return Some(true);
+    }
+
+    let has_waves = !input.settings.rollout.of(name).waves.is_empty();
+    let is_replaceable = |rollout: &Rollout| {
+        // Waves would take a direct candidate away from most nodes again.
+        let is_behind_direct = rollout.is_direct && has_waves;
+        let is_early = input.now <= rollout.replaceable_until;
+        rollout.current() == 0 && !is_behind_direct && (is_early || is_blocked)
+    };
+    let may_start = rollout.is_none_or(is_replaceable) && obstacle(input, name, state).is_none();
+    may_start.then_some(!has_waves)
+}
+
+/// Whether every `pending` change is urgent, or is `released` to all nodes by the direct rollout in progress.
+fn is_urgent(pending: &[PendingChange], released: &[PendingChange]) -> bool {
+    let mut new = pending.iter().filter(|change| !change.is_among(released)).peekable();
+    // With nothing new, a commit has taken something back. If that is a whole change, the rest stays on the nodes.
+    if new.peek().is_none() {
+        return !is_subset(released, pending);
+    }
+    new.all(|change| change.is_urgent)
+}
+
+/// What keeps a subcluster from starting a rollout that is not urgent.
+pub(super) fn obstacle(
+    input: &PlannerInput<'_>,
+    name: &str,
+    state: &RolloutState,
+) -> Option<WaitReason> {
+    let settings = input.settings.rollout.of(name);
+    if settings.is_frozen {
+        Some(WaitReason::Freeze)
+    } else if !windows::is_open(input, name) {
+        Some(WaitReason::Window)
+    } else if settings.waves.is_empty() {
+        None
+    } else if !input.has_asked_all_members {
+        Some(WaitReason::Leader)
+    } else {
+        // They may be the canaries. And a wave that is sized from the few known nodes could include far more nodes
+        // than its percentage, because it is a range of buckets.
+        (input.expected_nodes(name, state) > 0).then_some(WaitReason::MissingNodes)
+    }
+}
+
+/// Makes the newest release the candidate. If that replaces a rollout, this one is only `replaceable_until` then.
+pub(super) fn start(
+    draft: &mut SubclusterDraft<'_>,
+    is_direct: bool,
+    replaceable_until: Option<Timestamp>,
+) {
+    let now = draft.input.now;
+    let candidate = draft.state.newest;
+    let exposed = exposed_nodes(draft);
+    draft.state.end_rollout(RolloutOutcome::Replaced, now);
+    // Restarting all mail servers together interrupts the mail, which only an undo is worth.
+    draft.state.may_restart =
+        !is_direct || draft.pending(candidate).iter().any(|change| change.is_undo);
+    draft.state.rollout = Some(Rollout {
+        candidate,
+        is_direct,
+        started: now,
+        replaceable_until: replaceable_until.unwrap_or(now.plus(REPLACEABLE_FOR)),
+        plan: plan::waves(draft.input.settings, draft.name, is_direct),
+        waves: Vec::new(),
+        unhealthy: BTreeSet::new(),
+        paused_by: None,
+        verdicts: Vec::new(),
+    });
+    waves::start_next(draft);
+    // Otherwise the nodes that a change has taken down would leave the count with each commit or promotion.
+    if let Some(rollout) = &mut draft.state.rollout {
+        rollout.unhealthy.retain(|bucket| !exposed.contains(bucket));
+    }
+}
+
+/// The buckets of the nodes that were healthy when the rollout in progress reached them.
+fn exposed_nodes(draft: &SubclusterDraft<'_>) -> BTreeSet<u64> {
+    let Some(rollout) = &draft.state.rollout else { return BTreeSet::new() };
+    let nodes = draft.input.nodes.of(draft.name);
+    let reached = nodes.filter(|(bucket, node)| rollout.wave_of(&node.node, *bucket).is_some());
+    reached.map(|(bucket, _)| bucket).filter(|bucket| !rollout.unhealthy.contains(bucket)).collect()
+}

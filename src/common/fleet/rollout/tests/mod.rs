@@ -1,0 +1,5 @@
+mod queue;
+mod site;
+mod waves;
+
+pub(super) use site::{START, Site};
