@@ -1,0 +1,211 @@
+//! A mail server, its live directory, and what each release does to it.
+
+use ecconfigd_api::{NumberedCommit, Release};
+use ecconfigd_fleet::node::{NodeTree, TreeEdits};
+use ecconfigd_git::protocol::Id;
+
+/// What `eccfg bootstrap` finds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Start {
+    /// The mail server runs the directory's files, which are those of the stable release.
+    Identical,
+    /// It runs the directory's files, which differ from the stable release.
+    Edited,
+    /// The directory is empty, and the mail server has not been started.
+    New,
+    /// The directory is empty, and the mail server runs other files.
+    Elsewhere,
+    /// The same, and `ECCFG_RESTORE` can bring those back.
+    Restore,
+}
+
+/// What files do to the mail server, mildest first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Effect {
+    /// They pass the health check, but lack the site's configuration.
+    Templates,
+    Good,
+    /// It dies within the bake time.
+    Late,
+    /// It dies at the load.
+    Bad,
+    /// It keeps running its previous files, and does not start with these.
+    Refused,
+}
+
+#[derive(Debug)]
+pub struct Scenario {
+    pub start: Start,
+    pub can_restart: bool,
+    /// The effect of each release.
+    pub effects: Vec<Effect>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Edit {
+    Good,
+    Bad,
+    Late,
+    /// It works, but does not merge with any other release.
+    Conflicting,
+}
+
+pub const EDITS: [Edit; 4] = [Edit::Good, Edit::Bad, Edit::Late, Edit::Conflicting];
+/// Stands for the working configuration that a mail server had elsewhere.
+pub const EARLIER: u8 = 7;
+
+/// The content of a directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Files {
+    pub release: u8,
+    pub edit: Option<Edit>,
+}
+
+impl Files {
+    pub fn of(release: u8) -> Self {
+        Self { release, edit: None }
+    }
+
+    pub fn tree(self) -> NodeTree {
+        let edits = self.edit.map(|edit| TreeEdits { id: id(edit as u8), are_tracked: true });
+        NodeTree {
+            release: release(self.release),
+            files: id(self.release),
+            edits,
+            is_foreign: false,
+        }
+    }
+
+    pub fn from_tree(tree: NodeTree) -> Self {
+        if tree.is_earlier_configuration() {
+            return Self::of(EARLIER);
+        }
+        let number = |id: Id| id.as_bytes()[0] - 1;
+        Self {
+            release: number(tree.files),
+            edit: tree.edits.map(|edits| EDITS[usize::from(number(edits.id))]),
+        }
+    }
+
+    /// The name of a snapshot of these files.
+    pub fn copy(self) -> Id {
+        id(self.release * 8 + self.edit.map_or(7, |edit| edit as u8))
+    }
+}
+
+pub fn id(number: u8) -> Id {
+    Id::from_bytes([number + 1; 20])
+}
+
+pub fn release(number: u8) -> Release {
+    let own = NumberedCommit { commit: id(number), revision: u64::from(number) + 1 };
+    Release { own, global: NumberedCommit { commit: id(100), revision: 1 } }
+}
+
+/// A set of releases.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Releases(u8);
+
+impl Releases {
+    pub fn has(self, release: u8) -> bool {
+        self.0 & (1 << release) != 0
+    }
+
+    pub fn add(&mut self, release: u8) {
+        self.0 |= 1 << release;
+    }
+
+    pub fn iter(self) -> impl Iterator<Item = u8> {
+        (0..8).filter(move |release| self.has(*release))
+    }
+}
+
+impl FromIterator<u8> for Releases {
+    fn from_iter<T: IntoIterator<Item = u8>>(releases: T) -> Self {
+        Self(releases.into_iter().fold(0, |set, release| set | 1 << release))
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Host {
+    pub live: Files,
+    /// Whether a person has written to the live directory since the node replaced it.
+    pub is_touched: bool,
+    /// Whether `ECCFG_RESTORE` has run since the last load, so that the mail server does not read the live directory.
+    pub is_restored: bool,
+    pub loaded: Files,
+    /// Whether `loaded` has something that a person has written.
+    pub is_loaded_by_hand: bool,
+    pub is_up: bool,
+    /// Whether a person has started it since the node's last health check.
+    pub is_start_unseen: bool,
+    /// Whether a backend is down, which fails the health check.
+    pub has_outage: bool,
+    /// A release that has stopped working here, as when its certificate is deleted.
+    pub broken: Option<u8>,
+}
+
+impl Host {
+    pub fn new(start: Start) -> Self {
+        let live = Files { release: 0, edit: (start == Start::Edited).then_some(Edit::Good) };
+        let runs_live = matches!(start, Start::Identical | Start::Edited);
+        Self {
+            live,
+            is_touched: false,
+            is_restored: start == Start::Restore,
+            loaded: if runs_live { live } else { Files::of(EARLIER) },
+            is_loaded_by_hand: false,
+            is_up: start != Start::New,
+            is_start_unseen: false,
+            has_outage: false,
+            broken: None,
+        }
+    }
+
+    pub fn effect(&self, scenario: &Scenario, files: Files) -> Effect {
+        let of_release = match files.release {
+            release if Some(release) == self.broken => Effect::Bad,
+            EARLIER => Effect::Good,
+            release => scenario.effects[usize::from(release)],
+        };
+        of_release.max(match files.edit {
+            None => Effect::Templates,
+            Some(Edit::Good | Edit::Conflicting) => Effect::Good,
+            Some(Edit::Bad) => Effect::Bad,
+            Some(Edit::Late) => Effect::Late,
+        })
+    }
+
+    pub fn is_healthy(&self) -> bool {
+        self.is_up && !self.has_outage
+    }
+
+    pub fn needs_person(&self, scenario: &Scenario) -> bool {
+        !self.is_up && !scenario.can_restart
+    }
+
+    /// What the mail server reads when it starts or reloads.
+    pub fn installed(&self) -> Files {
+        if self.is_restored { Files::of(EARLIER) } else { self.live }
+    }
+
+    pub fn restart(&mut self, scenario: &Scenario) {
+        self.loaded = self.installed();
+        self.is_loaded_by_hand = self.is_touched && !self.is_restored;
+        self.is_up = self.effect(scenario, self.loaded) < Effect::Bad;
+    }
+
+    /// Returns whether the command succeeds. It does for files that then kill the mail server.
+    pub fn reload(&mut self, scenario: &Scenario) -> bool {
+        let is_accepted = self.is_up && self.effect(scenario, self.installed()) != Effect::Refused;
+        if is_accepted {
+            self.restart(scenario);
+        }
+        is_accepted
+    }
+
+    pub fn write(&mut self, files: Files) {
+        self.live = files;
+        self.is_touched = true;
+    }
+}

@@ -1,0 +1,242 @@
+//! The rules that depend on time or on the numbers of releases, which the search leaves out.
+
+use ecconfigd_api::{AssignedSettings, Assignment, Obstacle, UpdateMethod};
+use ecconfigd_fleet::node::{
+    AssignedFiles, BuildAbility, MailServerControl, NodeAction, NodeFacts, NodeTree,
+};
+
+use crate::agent::{Orders, World};
+use crate::host::{Edit, Effect, Files, Releases, Scenario, Start, id, release};
+
+/// A node with a `confirm` time of 60 seconds, which has confirmed release 0 and is watching release 1.
+struct Node {
+    scenario: Scenario,
+    world: World,
+}
+
+impl Node {
+    fn watching() -> Self {
+        let scenario =
+            Scenario { start: Start::Identical, can_restart: true, effects: vec![Effect::Good; 4] };
+        let world = World::new(&scenario);
+        let mut node = Self { scenario, world };
+        node.checks("++");
+        node.world.assign(Orders { assigned: 1, ..Orders::default() });
+        node.settle();
+        node.receive(node.world.orders.assignment(), node.world.orders.files());
+        node
+    }
+
+    fn receive(&mut self, assignment: Assignment, files: AssignedFiles) {
+        let settings =
+            AssignedSettings { confirm: 60, restore_after: None, probe: None, has_gates: false };
+        self.world.memory.receive(
+            "default",
+            Assignment { settings: Some(settings), ..assignment },
+            files,
+        );
+    }
+
+    fn settle(&mut self) {
+        let action = self.world.decide(&self.scenario, None, 0);
+        self.world.act(&self.scenario, action, None, None).unwrap();
+    }
+
+    fn facts(&self) -> NodeFacts {
+        self.world.facts(&self.scenario, None)
+    }
+
+    /// Records a health check every 30 seconds, where `b` is a boot. Returns the action after the last one.
+    fn checks(&mut self, results: &str) -> NodeAction {
+        let mut action = NodeAction::Nothing;
+        for (result, now) in results.chars().zip((0..).step_by(30_000)) {
+            if result == 'b' {
+                self.world.memory.record_boot();
+            }
+            self.world.memory.record_health(result == '+', now);
+            action = self.world.memory.next(&self.facts(), now);
+        }
+        action
+    }
+}
+
+#[test]
+fn restart_passes_but_a_crash_or_a_crash_loop_reverts() {
+    let revert = NodeAction::Try(Files::of(0).tree());
+    for (checks, expected) in [
+        ("+--", NodeAction::Wait),
+        ("+--+", NodeAction::Nothing),
+        ("+---", revert),
+        ("+--b-", NodeAction::Wait),
+        ("+-+-+", NodeAction::Nothing),
+        ("+-+-+-", revert),
+    ] {
+        assert_eq!(Node::watching().checks(checks), expected, "{checks}");
+    }
+}
+
+#[test]
+fn new_release_waits_until_the_health_is_known() {
+    let mut node = Node::watching();
+    let orders = Orders { assigned: 2, ..Orders::default() };
+    node.receive(orders.assignment(), orders.files());
+    assert_eq!(node.checks("-"), NodeAction::Wait);
+    assert_eq!(node.checks("+"), NodeAction::Try(Files::of(2).tree()));
+}
+
+#[test]
+fn undo_needs_no_disk_space_because_a_snapshot_has_its_files() {
+    let mut node = Node::watching();
+    let orders = Orders { assigned: 2, stable: 1, withdrawn: Releases::from_iter([1]), retries: 1 };
+    node.receive(orders.assignment(), AssignedFiles { release: Some(id(0)), ..orders.files() });
+    let facts = NodeFacts { build: BuildAbility::Impossible, ..node.facts() };
+    let undo = NodeTree { release: release(2), ..Files::of(0).tree() };
+    assert_eq!(node.world.memory.next(&facts, 0), NodeAction::Try(undo));
+}
+
+#[test]
+fn release_with_the_same_files_is_checked_out_without_a_load() {
+    let mut node = Node::watching();
+    let orders = Orders { assigned: 2, ..Orders::default() };
+    node.receive(orders.assignment(), AssignedFiles { release: Some(id(1)), ..orders.files() });
+    let facts = NodeFacts { is_checked_out: false, ..node.facts() };
+    assert_eq!(node.world.memory.next(&facts, 0), NodeAction::CheckOut);
+    assert_eq!(node.world.memory.loaded().map(|tree| tree.release), Some(release(2)));
+}
+
+#[test]
+fn new_epoch_withdraws_every_release_but_the_assigned_one() {
+    let mut node = Node::watching();
+    let restored = Assignment { epoch: 1, ..Orders::default().assignment() };
+    assert!(node.world.memory.has_seen_later("default", &restored));
+    node.receive(restored, Orders::default().files());
+    let memory = &node.world.memory;
+    assert_eq!(
+        Vec::from_iter(memory.snapshots().map(|(tree, _)| memory.is_withdrawn(tree))),
+        [true, false]
+    );
+}
+
+#[test]
+fn node_without_a_mail_server_only_installs_what_passes_the_check() {
+    let mut node = Node::watching();
+    node.world.assign(Orders { assigned: 2, ..Orders::default() });
+    let facts = NodeFacts { control: MailServerControl::None, ..node.facts() };
+    let memory = &mut node.world.memory;
+    assert_eq!(memory.next(&facts, 0), NodeAction::Place(Files::of(2).tree()));
+    memory.reject(Files::of(2).tree());
+    assert_eq!(memory.next(&facts, 0), NodeAction::Nothing);
+    let report = memory.report(release(1).id(), false, false, UpdateMethod::Timer);
+    assert_eq!(report.handled.unwrap().obstacle, Some(Obstacle::Rejected));
+}
+
+#[test]
+fn new_node_returns_to_a_rejected_stable_release_if_nothing_else_works() {
+    let effects = vec![Effect::Good, Effect::Late];
+    let scenario = Scenario { start: Start::Elsewhere, can_restart: true, effects };
+    let mut node = Node { world: World::new(&scenario), scenario };
+    node.world.memory.reject(Files::of(0).tree());
+    node.world.assign(Orders { assigned: 1, ..Orders::default() });
+    node.settle();
+    node.world.host.is_up = false;
+    node.world.assign(Orders { withdrawn: Releases::from_iter([1]), ..Orders::default() });
+
+    node.settle();
+
+    assert_eq!(node.world.host.loaded, Files::of(0));
+}
+
+#[test]
+fn mail_server_gets_the_confirm_time_after_a_hold() {
+    let mut node = Node::watching();
+    let orders = node.world.orders;
+    node.receive(Assignment { is_held: true, ..orders.assignment() }, orders.files());
+    assert_eq!(node.checks("---"), NodeAction::Nothing);
+    node.receive(orders.assignment(), orders.files());
+    assert_eq!(node.checks("-"), NodeAction::Wait);
+}
+
+#[test]
+fn node_without_reloads_keeps_its_files_instead_of_the_templates() {
+    let mut node = Node::watching();
+    node.world.assign(Orders { assigned: 2, ..Orders::default() });
+    let facts = NodeFacts { control: MailServerControl::None, is_templates: true, ..node.facts() };
+    assert_eq!(node.world.memory.next(&facts, 0), NodeAction::Nothing);
+}
+
+#[test]
+fn release_that_passed_without_a_snapshot_stays_while_the_next_cannot_be_built() {
+    let mut node = Node::watching();
+    node.world.memory.lose_snapshot(Files::of(1).tree());
+    node.world.assign(Orders { assigned: 2, stable: 1, ..Orders::default() });
+    let facts = NodeFacts { build: BuildAbility::Impossible, ..node.facts() };
+    assert_eq!(node.world.memory.next(&facts, 0), NodeAction::Nothing);
+}
+
+#[test]
+fn commit_on_the_node_stays_only_while_it_is_ahead_of_the_assignment() {
+    let mut node = Node::watching();
+    node.world.host.write(Files::of(2));
+    assert_eq!(node.checks("+"), NodeAction::Nothing);
+
+    // Another commit takes it back.
+    let orders = Orders { assigned: 3, stable: 3, ..Orders::default() };
+    node.receive(orders.assignment(), AssignedFiles { release: Some(id(1)), stable: Some(id(1)) });
+    assert_eq!(
+        node.checks("+"),
+        NodeAction::Try(NodeTree { release: release(3), ..Files::of(1).tree() })
+    );
+}
+
+#[test]
+fn repair_by_hand_after_a_failed_round_gets_a_trial_even_without_a_server() {
+    let mut node = Node::watching();
+    node.world.host.has_outage = true;
+    node.world.assign(node.world.orders);
+    (0..4).for_each(|_| node.settle());
+    let repaired = Files { edit: Some(Edit::Good), ..node.world.host.live };
+    node.world.host.write(repaired);
+    node.world.host.has_outage = false;
+
+    let action = node.world.decide(&node.scenario, Some(crate::agent::Obstacle::NoServer), 0);
+
+    assert_eq!(action, NodeAction::Try(repaired.tree()));
+}
+
+#[test]
+fn rejection_counts_if_the_stable_release_has_run_without_a_snapshot() {
+    let mut node = Node::watching();
+    node.world.memory.lose_snapshot(Files::of(1).tree());
+    node.world.assign(Orders { assigned: 2, stable: 1, ..Orders::default() });
+    node.world.host.broken = Some(2);
+    node.settle();
+
+    let report = node.world.memory.report(release(2).id(), true, false, UpdateMethod::Timer);
+
+    assert_eq!(report.handled.unwrap().obstacle, Some(Obstacle::Rejected));
+    assert!(report.stable_works);
+}
+
+#[test]
+fn mail_server_keeps_the_newest_snapshot_between_rounds() {
+    let mut node = Node::watching();
+    node.world.assign(Orders { assigned: 1, stable: 1, ..Orders::default() });
+    node.checks("++");
+    node.world.host.has_outage = true;
+    node.world.assign(Orders { assigned: 2, stable: 1, ..Orders::default() });
+    for _ in 0..3 {
+        (0..6).for_each(|_| node.settle());
+        assert_eq!((node.world.host.loaded, node.world.host.live), (Files::of(1), Files::of(1)));
+        node.world.memory.stop_waiting();
+    }
+}
+
+#[test]
+fn held_node_confirms_so_that_its_maintenance_blames_no_release() {
+    let mut node = Node::watching();
+    let orders = Orders { assigned: 1, stable: 1, ..Orders::default() };
+    node.receive(Assignment { is_held: true, ..orders.assignment() }, orders.files());
+    node.checks("++");
+    node.receive(orders.assignment(), orders.files());
+    assert_eq!(node.checks("----"), NodeAction::Nothing);
+}
