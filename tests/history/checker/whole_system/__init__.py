@@ -33,7 +33,8 @@ IN_A_LONG_RUN = [
     "abort", "API commit", "approve", "arrivals after a canary", "backups", "changes during a freeze",
     "changes during a hold", "changes during a pause", "changes during a revocation", "commit", "failed loads", "fix",
     "joint commit", "node commit", "node fault", "proposals and scheduled changes", "push", "restore", "retry",
-    "rotate key", "secret", "stops", "successful waits", "undo", "uses of revoked tokens",
+    "reverts despite a fault", "rotate key", "secret", "stable changes without waves", "starts by hand", "stops",
+    "successful waits", "undo", "uses of revoked tokens",
 ]
 
 

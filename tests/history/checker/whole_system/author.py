@@ -49,10 +49,9 @@ class Author:
         return self.site.begin(kind, self.subcluster, target, markers=frozenset(added), options=options)
 
     def change(self, effect=GOOD, **options):
-        """Commits in a random way. A change to `global` restarts all rollouts, so it is rare."""
+        """Commits in a random way. A change to `global` starts a rollout everywhere, so it is rare."""
         weights = {self.with_eccfg: 4, self.with_api: 4, self.with_git: 3, self.secret: 2, self.joint: 2, self.to_global: 1}
-        # A late failure must not reach the subcluster that has no bake time.
-        if effect == markers.LATE or self.site.is_calm:
+        if self.site.is_calm:
             del weights[self.joint], weights[self.to_global]
         [way] = self.rng.choices(list(weights), weights.values())
         return way(effect, **options)

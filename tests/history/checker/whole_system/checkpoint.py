@@ -11,6 +11,7 @@ from .site import SUBCLUSTERS
 # Seconds. The longest that a rollout waits for a node is five minutes.
 TIMEOUT = 330
 USUAL_TIME = 40
+AWAITS_A_PERSON = ("stopped", "paused", "frozen", "blocked")
 
 
 def settle(site, before_restore=None):
@@ -82,7 +83,7 @@ def _differences(site, must_be_complete, before_restore=None):
         if change["wait"]["state"] == "scheduled":
             yield f"scheduled change {change['id']} is neither deployed nor cancelled"
     for subcluster, status in statuses.items():
-        if status["state"] not in ("complete", "none") and (must_be_complete or not _awaits_a_person(status, statuses)):
+        if status["state"] not in ("complete", "none") and (must_be_complete or status["state"] not in AWAITS_A_PERSON):
             yield f"the rollout of {subcluster} is {status['state']}: {status.get('waiting') or status.get('reason')}"
     for node in site.nodes:
         rows = [row for listing in listings for row in listing if row["node"] == node.name]
@@ -100,12 +101,6 @@ def _differences(site, must_be_complete, before_restore=None):
                     yield from comparison.with_newest(row)
                 elif not row["held"]:
                     yield from comparison.with_rollout(statuses[node.subcluster], row, is_unchanged_by_restore)
-
-
-def _awaits_a_person(status, statuses):
-    others = (status.get("waiting") or {}).get("subclusters")
-    awaited = [statuses[name] for name in others] if others else [status]
-    return all(rollout["state"] in ("stopped", "paused", "frozen", "blocked") for rollout in awaited)
 
 
 class _Comparison:
@@ -132,7 +127,7 @@ class _Comparison:
     def with_rollout(self, status, row, is_unchanged_by_restore):
         revisions = [status["stable"][half]["revision"] for half in ("own", GLOBAL)]
         stable = self._markers(revisions)
-        if unproven := markers.bad(self.active) - stable:
+        if unproven := markers.bad(self.active):
             yield f"{self.name} has not reverted {unproven}"
         difference = stable ^ self.active
         if row["state"] == "failed":

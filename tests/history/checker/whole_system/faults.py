@@ -1,16 +1,19 @@
 """What goes wrong while the operators work. Each `run` returns with everything healed once `stopping` is set."""
 
 import random
+import time
 
 import plan
 from history import OK
 from nemesis import Nemesis
 
-from . import backups
+from . import backups, markers
 
 # Seconds between faults. Rollouts need more time than commits do.
 RECOVERY = (3, 12)
 RESTORE_PROBABILITY = 0.1
+# Seconds that a node gets for a revert. It takes a fraction of that.
+REVERT_TIMEOUT = 60
 DAY = 86400
 
 
@@ -59,8 +62,18 @@ class NodeFaults:
             self.report(f"{fault.command} {node.name} for {duration:.1f} s")
             inject()
             self.stopping.wait(duration)
+            response = self._await_revert(node) if inject in (node.isolate, node.fill_disk) else {}
             node.heal()
-            fault.finish(OK, {})
+            fault.finish(OK, response)
+
+    def _await_revert(self, node):
+        """Prolongs a fault while the mail server runs a bad change, because a revert needs no server and no space."""
+        if not markers.bad(node.active()):
+            return {}
+        deadline = time.monotonic() + REVERT_TIMEOUT
+        while (bad := markers.bad(node.active())) and time.monotonic() < deadline:
+            time.sleep(0.2)
+        return {"not_reverted": sorted(map(str, bad))}
 
     def _victim(self):
         """Prefers a node that has just reloaded, because it is in the middle of an update."""

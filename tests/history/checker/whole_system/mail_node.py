@@ -17,6 +17,8 @@ from .transcript import now
 MAIL_SERVER = Path(__file__).with_name("mail-server")
 # Seconds between the pulls of a node on a timer, and before an agent that has exited is restarted.
 INTERVAL = 1.5
+# Seconds until a person starts a dead mail server.
+RESPONSE_TIME = 8
 # Seconds by which the nodes' clocks are off, in turn. Nothing may depend on their agreeing with the servers' clocks.
 CLOCK_OFFSETS = (-7200, 0, 7200)
 
@@ -26,13 +28,15 @@ class Load(NamedTuple):
 
     time: float
     is_refused: bool
+    # Whether a person has started the mail server, rather than the node.
+    is_by_hand: bool
     markers: frozenset
 
 
 class MailNode:
     """Runs `eccfg watch`, or `eccfg pull --auto` on a timer."""
 
-    def __init__(self, number, name, subcluster, is_watching, cluster):
+    def __init__(self, number, name, subcluster, is_watching, can_restart, cluster):
         self.number = number
         self.name = name
         self.subcluster = subcluster
@@ -48,10 +52,12 @@ class MailNode:
         self._is_up = threading.Event()
         self._agent = None
         self.environment = {"TREE": self.tree, "LOADS": self._loads, "ECCFG_PROBE": "off"}
-        for command in ("check", "reload", "restart", "health"):
+        for command in ["check", "reload", "health", *["restart"] * can_restart]:
             self.environment[f"ECCFG_{command.upper()}"] = f"'{MAIL_SERVER}' {command}"
         self.environment |= hosts.ENVIRONMENT | hosts.clock(CLOCK_OFFSETS[number % len(CLOCK_OFFSETS)])
         threading.Thread(target=self._supervise, daemon=True).start()
+        if not can_restart:
+            threading.Thread(target=self._start_by_hand, daemon=True).start()
 
     @property
     def eccfg(self):
@@ -68,6 +74,17 @@ class MailNode:
                     for line in self._agent.stdout:
                         print(f"{now():.2f} {line}", end="", file=log, flush=True)
                 time.sleep(INTERVAL)
+
+    def _start_by_hand(self):
+        """Plays the person who starts a dead mail server, with whatever files the node has left for it."""
+        down_for = 0
+        while self._is_up.wait():
+            time.sleep(1)
+            is_down = any(marker.effect in markers.FATAL for marker in self.active())
+            down_for = down_for + 1 if is_down else 0
+            if down_for >= RESPONSE_TIME:
+                subprocess.run([MAIL_SERVER, "start"], env=self.environment, capture_output=True, check=False)
+                down_for = 0
 
     def upgrade(self, binaries):
         """Replaces the programs and restarts the agent, as the package does."""
@@ -102,7 +119,7 @@ class MailNode:
 
     def loads(self):
         lines = self._loads.read_text().split("\n")[:-1]
-        return [Load(float(line.split()[0]), " refused " in line, markers.find(line)) for line in lines]
+        return [Load(float(line.split()[0]), " refused " in line, " by-hand " in line, markers.find(line)) for line in lines]
 
     def active(self):
         """The markers that the mail server is running."""

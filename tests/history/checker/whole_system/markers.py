@@ -8,10 +8,12 @@ GLOBAL = "global"
 GOOD = "good"
 # The node's check rejects it.
 INVALID = "invalid"
-# The mail server becomes unhealthy only during the bake time.
-LATE = "late"
+# The mail server passes its trial, and becomes unhealthy or exits during the bake time.
+LATE = ["late", "crashing"]
+# The mail server exits, and has to be started.
+FATAL = ["fatal", "crashing"]
 # See the script mail-server.
-BAD = [INVALID, LATE, "unloadable", "unhealthy", "hanging", "fatal"]
+BAD = [INVALID, "unloadable", "unhealthy", "hanging", "fatal", *LATE]
 
 _PATTERN = re.compile(r"marker-([a-z]+)-(\d+)-([a-z]+)")
 

@@ -13,7 +13,7 @@ from history import OK
 
 from . import backups, markers
 from .author import Author, Unavailable, need
-from .site import GUARDED, REVIEWER, WITH_WAVES
+from .site import GUARDED, REVIEWER
 
 # Seconds.
 ROLLOUT_WAIT = 10
@@ -118,8 +118,7 @@ class Operator:
         self.author.with_git(has_syntax_error=True)
 
     def _fail(self):
-        effects = [effect for effect in markers.BAD if effect != markers.LATE or self.subcluster in WITH_WAVES]
-        need(self.author.change(self.rng.choice(effects)))
+        need(self.author.change(self.rng.choice(markers.BAD)))
         if self.rng.random() < 0.8:
             self._await_rollout()
         self._meanwhile()
@@ -145,7 +144,7 @@ class Operator:
             with self.author.checkout() as (_, eccfg):
                 eccfg(self._begin("undo"), "rollback", "--yes", stop["base"]["own"]["revision"])
         elif way == "fix":
-            self.author.remove_bad_changes(retry=stop["change"])
+            self.author.remove_bad_changes(retry=None)
         else:
             self._command("retry")
             self._await_rollout()
@@ -157,9 +156,10 @@ class Operator:
         self._command(self.rng.choice(["resume", "promote"]))
 
     def _hurry(self):
-        waiting = self._status().get("newest_waiting")
-        confirmation = {"include": waiting} if waiting and self.rng.random() < 0.5 else {}
-        self.author.change(now=None, **confirmation)
+        need(self.author.change(now=None))
+        # It waits if other changes are ahead of it.
+        if self.rng.random() < 0.3:
+            self._command("promote")
 
     def _undo(self):
         change = need(self.rng.choice([self.author.with_eccfg, self.author.joint, self.author.secret])())
@@ -255,7 +255,10 @@ class Operator:
             if row["held"]:
                 self._eccfg(self._begin("unhold", row["node"]), "nodes", "unhold", row["node"])
             if row.get("update_failed") and status["state"] == "complete":
-                self._pull("retry on node", nodes[row["node"]], "--retry")
+                if self.rng.random() < 0.5:
+                    self._command("retry")
+                else:
+                    self._pull("retry on node", nodes[row["node"]], "--retry")
         if status.get("freeze"):
             self._set_freeze(False)
         if status["state"] == "paused":

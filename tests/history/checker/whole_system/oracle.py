@@ -1,8 +1,8 @@
 """Checks the requests and responses against the history that git clones, and against what the mail servers loaded.
 
 No rule depends on how fast anything is. A node may act on an old assignment at any time, so a rule that forbids
-something from some moment on looks only at the changes that were submitted after that moment. The numbers are those of
-the guarantees in docs/rollouts.md.
+something from some moment on looks only at the changes that were submitted after that moment. A rule has an exemption
+only where docs/rollouts.md or docs/nodes.md names a limit.
 """
 
 import collections
@@ -16,14 +16,12 @@ from history import REJECTED
 
 from . import markers
 from .markers import GLOBAL, GOOD, INVALID, LATE
-from .site import BAKE, PLAINTEXT, WITH_WAVES
+from .site import BAKE, PLAINTEXT, SUBCLUSTERS, WITH_WAVES
 from .transcript import now
 
 # Seconds by which two readings of the clocks can be off.
 CLOCK_ERROR = 0.03
 UNDO = ("undo", "fix")
-# The requests with which a node gets ahead of the rollout.
-AHEAD = ("node commit", "pull now")
 
 
 class Oracle:
@@ -51,9 +49,10 @@ class Oracle:
     def problems(self):
         rules = [
             self.responses_are_true, self.commits_lose_nothing, self.waiting_changes_wait, self.revoked_tokens_do_nothing,
-            self.backups_are_consistent, self.releases_are_whole_and_checked, self.canaries_go_first,
-            self.only_a_person_ends_a_stop, self.barriers_hold, self.failures_are_remembered,
-            self.stable_changes_stay, self.node_statuses_are_true, self.waits_are_true, self.secrets_stay_secret,
+            self.backups_are_consistent, self.releases_are_whole_and_checked, self.a_mail_server_confirms,
+            self.canaries_go_first, self.only_a_person_ends_a_stop, self.barriers_hold, self.failures_are_remembered,
+            self.reverts_need_no_server_and_no_space, self.stable_changes_stay,
+            self.node_statuses_are_true, self.waits_are_true, self.secrets_stay_secret,
         ]
         return [f"{rule.__name__.replace('_', ' ')}: {problem}" for rule in rules for problem in dict.fromkeys(rule())]
 
@@ -156,13 +155,14 @@ class Oracle:
     # Rollouts
 
     def releases_are_whole_and_checked(self):
-        """Guarantees 2 and 16. A missing or wrong plaintext of a secret also makes a load differ from every revision."""
+        """A missing or wrong plaintext of a secret also makes a load differ from every revision."""
         for node in self.site.nodes:
             edits = self.site.edits[node.name]
             own = {revision.markers - edits for revision in self.histories[node.subcluster].values()}
             shared = {revision.markers for revision in self.histories[GLOBAL].values()}
             for load in self._recent_loads(node):
                 self.checked["loads"] += 1
+                self.checked["starts by hand"] += load.is_by_hand
                 global_half = markers.of_repository(load.markers, GLOBAL)
                 if global_half not in shared or load.markers - global_half - edits not in own:
                     yield f"{node.name} loaded files at {load.time} that are no revision"
@@ -171,18 +171,42 @@ class Oracle:
                 if any(marker.effect == INVALID for marker in load.markers):
                     yield f"{node.name} loaded files at {load.time} that its check rejects"
 
-    def _was_hurried(self, marker, node, arrival):
-        """Whether somebody has asked for this change to skip the plan (guarantees 1 and 14)."""
-        change = self.change_of[marker]
-        requests = self._possible(["promote"], node.subcluster) + self._possible(AHEAD, target=node.name)
-        for request in self._with_option("include"):
-            if request.subcluster == node.subcluster or markers.of_repository(request.markers, GLOBAL):
-                requests.append(request)
-        return "now" in change.options or _any_between(requests, change.start, arrival)
+    def _statuses(self, subcluster):
+        return [status for status in self.transcript.acknowledged("rollout status") if status.subcluster == subcluster]
 
-    def _may_not_count(self, node, start, end):
+    def _stable(self, status):
+        return self._release(status.subcluster, status.response["stable"])
+
+    def _first_load(self, nodes, marker):
+        """Unlike `arrivals`, this includes the node on which the change was made."""
+        return min((load.time for node in nodes for load in self.loads[node] if marker in load.markers), default=math.inf)
+
+    def a_mail_server_confirms(self):
+        """With or without waves, urgent or not: a change is stable only once a mail server has baked it."""
+        for subcluster in SUBCLUSTERS:
+            seen = set()
+            for status in self._statuses(subcluster):
+                for marker in (self._stable(status) & self.change_of.keys()) - seen:
+                    seen.add(marker)
+                    self.checked["stable changes without waves"] += subcluster not in WITH_WAVES
+                    if marker.effect != GOOD:
+                        yield f"{marker} was stable in {subcluster} at {status.end}"
+                    elif self._first_load(self.site.nodes_of(subcluster), marker) + BAKE > status.end + CLOCK_ERROR:
+                        yield f"{marker} was stable in {subcluster} at {status.end}, before it had baked"
+
+    def _was_hurried(self, marker, node, arrival):
+        """Whether somebody has asked for a direct rollout of this change."""
+        change = self.change_of[marker]
+        return "now" in change.options or _any_between(self._possible(["promote"], node.subcluster), change.start, arrival)
+
+    def _has_joined(self, node, marker, arrival):
+        """Whether `pull --now` may have put the node into the current wave."""
+        return _any_between(self._possible(["pull now"], target=node.name), self.change_of[marker].start, arrival)
+
+    def _may_not_count(self, node, start, end, kinds=("hold", "revoke node")):
         """Whether the node may have been held or without a key at some time in this period."""
-        for begin, lift in (("hold", "unhold"), ("revoke node", "register")):
+        for begin in kinds:
+            lift = {"hold": "unhold", "revoke node": "register"}[begin]
             lifts = [request for request in self._possible([lift], target=node.name) if request.end < start]
             for request in self._possible([begin], target=node.name):
                 if request.start <= end and not any(other.is_ok and other.start >= request.end for other in lifts):
@@ -203,25 +227,33 @@ class Oracle:
                 return True
         return False
 
+    def _may_have_skipped_stable(self, node, start, end):
+        """A node cannot stop a rollout unless the stable release has worked on it."""
+        statuses = self._statuses(node.subcluster)
+        before = [status for status in statuses if status.end < start]
+        after = [status for status in statuses if status.start > end]
+        during = [status for status in statuses if status.end >= start and status.start <= end]
+        edits = self.site.edits[node.name]
+        loaded = {load.markers - edits for load in self.loads[node] if load.time < end}
+        return any(self._stable(status) - edits not in loaded for status in before[-1:] + during + after[:1])
+
     def canaries_go_first(self):
-        """Guarantees 1, 3, 4 and 14."""
         for subcluster in WITH_WAVES:
             canary, *others = self.site.nodes_of(subcluster)
             for node in others:
                 for marker, arrival in self.arrivals[node].items():
                     start = self.change_of[marker].start
-                    if (self._was_hurried(marker, node, arrival) or self._may_not_count(canary, start, arrival)
-                            or self._may_seem_unhealthy(canary, marker, arrival)
-                            or _any_between(self._possible(AHEAD, target=canary.name), start, arrival)):
+                    if (self._was_hurried(marker, node, arrival) or self._has_joined(node, marker, arrival)
+                            or self._may_not_count(canary, start, arrival) or self._may_seem_unhealthy(canary, marker, arrival)
+                            or self._may_have_skipped_stable(canary, start, arrival)):
                         continue
                     self.checked["arrivals after a canary"] += 1
                     if marker.effect != GOOD:
                         yield f"{marker} got past the canary to {node.name} at {arrival}"
-                    elif self.arrivals[canary].get(marker, math.inf) + BAKE > arrival + CLOCK_ERROR:
+                    elif self._first_load([canary], marker) + BAKE > arrival + CLOCK_ERROR:
                         yield f"{node.name} loaded {marker} at {arrival}, before it had baked on the canary"
 
     def only_a_person_ends_a_stop(self):
-        """Guarantee 6."""
         statuses = self.transcript.acknowledged("rollout status")
         stops = {}
         for status in statuses:
@@ -266,7 +298,8 @@ class Oracle:
             target = barrier.target if barrier.kind in ("hold", "revoke node") else None
             endings = self._possible(lifts[barrier.kind], barrier.subcluster, target)
             if barrier.kind == "pause":
-                endings += self.transcript.possible(*UNDO)
+                # A pause ends with its rollout. After a stop, only these let a later change through.
+                endings += self.transcript.possible(*UNDO) + self._retries()
             until = _first_start(endings, barrier.start)
             self.checked[f"changes during a {barrier.kind.replace('revoke node', 'revocation')}"] += sum(
                 change.is_ok and change.subcluster == barrier.subcluster and barrier.end <= change.start < until
@@ -278,70 +311,79 @@ class Oracle:
                     start = self.change_of[marker].start
                     if start < barrier.end or arrival >= until:
                         continue
-                    is_requested = _any_between(self._possible(AHEAD, target=node.name), start, arrival)
+                    # An administrator's pull needs no node key.
+                    is_requested = barrier.kind == "revoke node" and self._has_joined(node, marker, arrival)
                     if not is_requested and not (barrier.kind == "freeze" and self._was_hurried(marker, node, arrival)):
                         yield f"{node.name} loaded {marker} at {arrival} despite {barrier}"
 
+    def _kills(self, node, start, end):
+        faults = self._possible(["node fault"], target=node.name)
+        return sum(fault.command == "kill" and start - CLOCK_ERROR <= fault.start <= end for fault in faults)
+
     def failures_are_remembered(self):
-        """Guarantee 17. A trial that a fault has interrupted may be repeated."""
+        """A healthy mail server gets a bad tree once, or twice if the first trial was interrupted."""
         for node in self.site.nodes:
-            reasons = self._retries() + self._possible(["node fault", "retry on node"], target=node.name)
-            reasons += self._possible(["rotate key"], node.subcluster)
+            retries = self._retries() + self.transcript.possible(*UNDO) + self._possible(["retry on node"], target=node.name)
             loads = self._recent_loads(node)
-            failed = set()
+            trials = collections.defaultdict(list)
             for previous, load in zip(loads, loads[1:]):
-                causes = [marker for marker in markers.bad(load.markers) if marker.effect != LATE]
-                if not causes or markers.bad(previous.markers):
+                causes = markers.bad(load.markers)
+                if not causes or markers.bad(previous.markers) or load.is_by_hand:
                     continue
                 self.checked["failed loads"] += 1
+                times = trials[load.markers]
+                times.append(load.time)
                 # The retry may have come between the assignment and the first load.
                 since = min(self.change_of[marker].start if marker in self.change_of else 0 for marker in causes)
-                if load.markers in failed and not _any_between(reasons, since, load.time):
+                allowed = 2 if self._kills(node, times[0], load.time) else 1
+                if len(times) > allowed and not _any_between(retries, since, load.time):
                     yield f"{node.name} loaded {causes} again at {load.time}"
-                failed.add(load.markers)
+
+    def reverts_need_no_server_and_no_space(self):
+        nodes = {node.name: node for node in self.site.nodes}
+        for fault in self.transcript.acknowledged("node fault"):
+            if "not_reverted" not in fault.response:
+                continue
+            self.checked["reverts despite a fault"] += 1
+            # A held node changes nothing, and one that is cut off may have missed the end of its hold.
+            node = nodes[fault.target]
+            if fault.response["not_reverted"] and not self._may_not_count(node, fault.start - 1, fault.end, ["hold"]):
+                yield f"{node.name} kept {fault.response['not_reverted']} throughout {fault}"
 
     def stable_changes_stay(self):
-        """Guarantees 5 and 15: a node that has loaded a change while that was stable loses it only by an undo."""
-        stable_since = {}
-        for status in reversed(self.transcript.acknowledged("rollout status")):
-            for marker in self._release(status.subcluster, status.response["stable"]):
-                stable_since[status.subcluster, marker] = status.end
+        """A node leaves out a stable change only by returning to a tree that it has run, and only for a reason."""
         newest = frozenset().union(*(history[len(history)].markers for history in self.histories.values()))
+        lasting = {marker for marker in newest if not self._has_returned(marker)}
         for node in self.site.nodes:
-            loads = self._recent_loads(node)
-            faults = self._possible(["node fault"], target=node.name)
-            full_disks = [fault for fault in faults if fault.command == "fill-disk"]
-            kills = [fault for fault in faults if fault.command == "kill"]
-            kept_since = dict(self.arrivals[node])
-            failed = set()
-            for previous, load in zip(loads, loads[1:]):
-                # Guarantee 17: a change that has failed for a full disk counts only from its next arrival.
-                kept_since |= dict.fromkeys(failed & load.markers, load.time)
-                failed -= load.markers
-                # So does one whose trial may have been interrupted twice, which the agent records as a failure.
-                for marker in (load.markers - previous.markers) & kept_since.keys():
-                    interruptions = [kill for kill in kills if kept_since[marker] <= kill.start <= load.time]
-                    if len(interruptions) >= 2:
-                        kept_since[marker] = load.time
-                if any(fault.start <= load.time <= fault.end for fault in full_disks):
-                    failed |= previous.markers - load.markers
-                for marker in (previous.markers - load.markers - self.site.edits[node.name]) & newest:
-                    # The node knows that the change is stable if it has had it, and then fetched a later one.
-                    known = max(stable_since.get((node.subcluster, marker), math.inf), kept_since.get(marker, 0))
-                    has_later = any(other in self.change_of and self.change_of[other].start > known
-                                    for other in previous.markers - self.site.edits[node.name])
-                    if has_later and not markers.bad(previous.markers) and not self._has_returned(marker):
-                        yield f"{node.name} lost {marker} at {load.time}"
+            edits = self.site.edits[node.name]
+            statuses = [(status.end, self._stable(status) - edits) for status in self._statuses(node.subcluster)]
+            first_run = {}
+            for previous, load in zip(self.loads[node], self.loads[node][1:]):
+                before, after = previous.markers - edits, load.markers - edits
+                first_run.setdefault(before, previous.time)
+                lost = (before - after) & lasting
+                if not lost or load.time <= self.transcript.start:
+                    continue
+                # The node knows of a stable release if it has fetched a change that was submitted later.
+                fetched = max((self.change_of[marker].start for marker in before & self.change_of.keys()), default=0)
+                if after not in first_run and any(time < fetched and lost & stable for time, stable in statuses):
+                    yield f"{node.name} loaded a new tree without {set(lost)} at {load.time}"
+                # Two interrupted trials reject a tree, and a retry shows that it may have been withdrawn.
+                is_excused = (self._kills(node, first_run[before], load.time) >= 2
+                              or _any_between(self._retries(), first_run[before], load.time))
+                was_stable = any(time < load.time and stable == before for time, stable in statuses)
+                if was_stable and before <= lasting and not is_excused:
+                    yield f"{node.name} left a stable release that works at {load.time}, and lost {set(lost)}"
 
     # Statuses
 
     def node_statuses_are_true(self):
-        """Guarantees 9, 10 and 20. A report can be late, but what it says must have been true."""
+        """A report can be late, but what it says must have been true."""
         nodes = {node.name: node for node in self.site.nodes}
         healthy_since = {}
         for node in self.site.nodes:
             for load in reversed(self.loads[node]):
-                if all(marker.effect in (GOOD, LATE) for marker in load.markers):
+                if all(marker.effect in (GOOD, *LATE) for marker in load.markers):
                     healthy_since[node.name, load.markers - self.site.edits[node.name]] = load.time
         for listing in self.transcript.acknowledged("node status"):
             if len({row["node"] for row in listing.response}) < len(listing.response):

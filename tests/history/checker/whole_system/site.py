@@ -20,9 +20,10 @@ from .markers import GLOBAL
 from .transcript import Transcript
 
 # The number of nodes in each subcluster. The first node is the canary.
-SUBCLUSTERS = {"east": 4, "west": 3, "staging": 3}
+SUBCLUSTERS = {"east": 3, "west": 2, "staging": 3, "edge": 2}
 WITH_WAVES = ["east", "west"]
-ON_TIMERS = ["east3", "west0", "staging2"]
+ON_TIMERS = ["east2", "west0", "staging2"]
+WITHOUT_RESTART_COMMAND = ["east1", "west0", "staging1", "edge0"]
 # Seconds.
 BAKE = 1
 COMMAND_TIMEOUT = 90
@@ -32,7 +33,8 @@ SETTINGS = f"""nodes {{ confirm = 4 }}
 group "canary" {{ nodes = ( "*0" ) }}
 rollout "east" {{ freeze = no  waves = ( "canary" "50%" )  bake = {BAKE} }}
 rollout "west" {{ freeze = no  waves = ( "canary" )  bake = {BAKE} }}
-rollout "staging" {{ freeze = no }}
+rollout "staging" {{ freeze = no  bake = {BAKE} }}
+rollout "edge" {{ freeze = no  bake = {BAKE} }}
 approval {{ paths = ( "*/{GUARDED}*" ) }}
 """
 REVIEWER = ("reviewer", "four unrelated words of history")
@@ -54,18 +56,24 @@ class Site:
         self.backups = {}
         # The markers that were written on each node, by its name. A reload loads them whether or not they are committed.
         self.edits = collections.defaultdict(frozenset)
-        # Whether operators let rollouts finish. Otherwise they mostly supersede them.
+        # Whether operators let rollouts finish. Otherwise they mostly replace their candidates.
         self.is_calm = False
         self.nodes = []
         for subcluster, count in SUBCLUSTERS.items():
             for name in (f"{subcluster}{index}" for index in range(count)):
-                self.nodes.append(MailNode(len(self.nodes), name, subcluster, name not in ON_TIMERS, cluster))
+                is_watching = name not in ON_TIMERS
+                can_restart = name not in WITHOUT_RESTART_COMMAND
+                self.nodes.append(MailNode(len(self.nodes), name, subcluster, is_watching, can_restart, cluster))
 
     def create(self):
         first = self.members[0]
         hosts.create_for_nodes(len(self.nodes), len(self.members))
         for subcluster in SUBCLUSTERS:
             require(self.api(self.begin("setup"), first, "PUT", f"/subclusters/{subcluster}"))
+            # No node loads the untouched templates, so it would have nothing to revert to.
+            change = {"action": "write", "path": "default/site.conf", "content": "# The site's own file.\n"}
+            body = {"expected_revision": 1, "message": "Add the site's files", "changes": [change]}
+            require(self.api(self.begin("setup"), first, "POST", f"/subclusters/{subcluster}/commits", body))
         name, password = REVIEWER
         account = {"name": name, "role": "administrator", "password": password}
         require(self.api(self.begin("setup"), first, "POST", "/accounts", account))
