@@ -278,8 +278,9 @@ pub fn check_ending(scenario: &Scenario, worlds: &[World], obstacle: Option<Obst
         && !observer.unlucky.has(orders.assigned)
         && !observer.needs_retry()
         && observer.suspects.iter().all(|release| Some(release) <= observer.last_confirmed);
-    // Only a snapshot takes edits out of the live directory. `ECCFG_RESTORE` leaves that alone.
-    let can_remove_edits = working.iter().any(|release| *release != EARLIER);
+    // Only a snapshot that the node may keep takes edits out of the live directory. `ECCFG_RESTORE` leaves that alone.
+    let can_remove_edits =
+        working.iter().any(|release| *release != EARLIER && !orders.withdrawn.has(*release));
     let has_bad_edit =
         worlds.iter().any(|world| matches!(world.host.live.edit, Some(Edit::Bad | Edit::Late)));
     if is_good
