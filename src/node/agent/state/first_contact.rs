@@ -49,7 +49,9 @@ pub fn first_contact(
         None
     };
     AgentState::update(&working_copy.paths.state, |record| {
-        record.template_files = template_files;
+        // A node that begins with the templates has no configuration of its own that they could replace.
+        record.template_files =
+            template_files.filter(|files| live.tree.is_modified() || live.tree.files != *files);
         record.memory = Some(memory);
         record.boot = moment::boot();
         record.installed = Some(live);
