@@ -110,7 +110,7 @@ MUTATIONS = {
     ),
     # The packaged templates are loaded like any release.
     "templates-are-wanted": Mutation(
-        FIRST_CONTACT, "node/decide.rs", "facts.is_templates && !is_re", "false && facts.is_templates && !is_re"
+        FIRST_CONTACT, "node/decide.rs", "Some(tree.files) && !is_re", "Some(tree.files) && false && !is_re"
     ),
     # The files that the bootstrap finds are no snapshot, so a bad first commit has no way back.
     "files-are-no-snapshot": Mutation(

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use ecconfigd_base::backoff::Backoff;
+use ecconfigd_git::protocol::Id;
 
 use super::health::HealthRecord;
 use super::memory::{NodeMemory, Phase, Round, StrikeLevel};
@@ -22,8 +23,8 @@ pub struct NodeFacts {
     pub is_checked_out: bool,
     /// Whether the node can build a tree of the assigned release.
     pub build: BuildAbility,
-    /// Whether the assigned release is the packaged templates, which lack the site's configuration.
-    pub is_templates: bool,
+    /// The [`NodeTree::files`] of the packaged templates, which lack the site's configuration.
+    pub templates: Option<Id>,
     /// What the node can do to its mail server.
     pub control: MailServerControl,
     /// Whether `ECCFG_RESTORE` is set.
@@ -278,10 +279,9 @@ impl NodeMemory {
         let live = facts.live;
         let is_edited = live.files == self.current.files && !live.is_same(self.current);
         // Without the edits that a bootstrap has found, only the templates may be left.
-        let is_discarded = self.current.is_modified() && !live.is_modified();
-        Some(live).filter(|_| {
-            is_edited && !is_discarded && !self.is_withdrawn(live) && self.may_try(live)
-        })
+        let is_bare = facts.templates == Some(live.files) && !live.is_modified();
+        Some(live)
+            .filter(|_| is_edited && !is_bare && !self.is_withdrawn(live) && self.may_try(live))
     }
 
     fn may_try(&self, tree: NodeTree) -> bool {
@@ -303,7 +303,8 @@ impl NodeMemory {
         self.ways_back(facts).into_iter().find(|tree| self.is_acceptable(*tree))
     }
 
-    fn is_acceptable(&self, tree: NodeTree) -> bool {
+    /// Whether the node may revert to `tree`.
+    pub fn is_acceptable(&self, tree: NodeTree) -> bool {
         !self.is_rejected(tree) && !self.is_withdrawn(tree)
     }
 
@@ -326,7 +327,7 @@ impl NodeMemory {
     fn is_templates(&self, tree: NodeTree, facts: &NodeFacts) -> bool {
         // The files that a bootstrap has found are edits on top of the templates.
         let is_replaced = tree.is_modified() && self.is_assigned(facts.live);
-        facts.is_templates && !is_replaced && !self.has_snapshot(tree)
+        facts.templates == Some(tree.files) && !is_replaced && !self.has_snapshot(tree)
     }
 
     fn assigned_with_live_edits(&self, facts: &NodeFacts) -> Option<NodeTree> {
@@ -356,9 +357,10 @@ impl NodeMemory {
     /// an unhealthy mail server gets it again even if it has failed here.
     fn last_resort(&self, facts: &NodeFacts) -> Option<NodeTree> {
         let is_needed = !self.has_confirmed() && !self.health.is_passing();
-        let is_stable = self.assignment.release == self.assignment.stable && !facts.is_templates;
+        let is_stable = self.assignment.release == self.assignment.stable;
         let tree = self.assigned_with_live_edits(facts).filter(|_| is_needed && is_stable)?;
-        Some(tree).filter(|tree| self.strike_level(*tree) != Some(StrikeLevel::Fatal))
+        let is_fatal = self.strike_level(tree) == Some(StrikeLevel::Fatal);
+        (!is_fatal && facts.templates != Some(tree.files)).then_some(tree)
     }
 
     fn next_in_round(&self, facts: &NodeFacts) -> Option<NodeTree> {

@@ -156,7 +156,12 @@ impl Run<'_> {
             }
             let is_left_out =
                 !assignment.is_held && !self.memory.is_assigned(self.memory.current());
-            if is_left_out && self.facts().is_templates {
+            if is_left_out
+                && self
+                    .memory
+                    .assigned_tree()
+                    .is_some_and(|tree| self.facts().templates == Some(tree.files))
+            {
                 context.emit(AgentEvent::TemplatesNotLoaded);
             }
             self.update.explain_assignment(self.working_copy, assignment);

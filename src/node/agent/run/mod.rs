@@ -360,14 +360,13 @@ impl Run<'_> {
         let commits = commits_of(self.working_copy, release);
         let assigned_files = self.memory.assigned_tree().map(|tree| tree.files);
         // If the commits cannot be read, they cannot be built either.
-        let is_templates =
-            self.state.template_files.is_some_and(|files| Some(files) == assigned_files)
-                || self.working_copy.is_untouched_templates(&commits).unwrap_or(false);
+        let is_untouched = || self.working_copy.is_untouched_templates(&commits).unwrap_or(false);
+        let templates = assigned_files.filter(|_| is_untouched()).or(self.state.template_files);
         NodeFacts {
             live: self.live.tree,
             is_checked_out: self.live.checked_out == release && !self.working_copy.is_moving(),
             build: self.build,
-            is_templates,
+            templates,
             control: match mail_server {
                 None => MailServerControl::None,
                 Some(server) if server.can_restart() => MailServerControl::Restart,

@@ -108,7 +108,8 @@ impl World {
             } else {
                 BuildAbility::Impossible
             },
-            is_templates: scenario.effects[usize::from(self.orders.assigned)] == Effect::Templates,
+            templates: (scenario.effects[0] == Effect::Templates)
+                .then(|| Files::of(0).tree().files),
             control: if scenario.can_restart {
                 MailServerControl::Restart
             } else {

@@ -160,7 +160,8 @@ fn mail_server_gets_the_confirm_time_after_a_hold() {
 fn node_without_reloads_keeps_its_files_instead_of_the_templates() {
     let mut node = Node::watching();
     node.world.assign(Orders { assigned: 2, ..Orders::default() });
-    let facts = NodeFacts { control: MailServerControl::None, is_templates: true, ..node.facts() };
+    let templates = Some(Files::of(2).tree().files);
+    let facts = NodeFacts { control: MailServerControl::None, templates, ..node.facts() };
     assert_eq!(node.world.memory.next(&facts, 0), NodeAction::Nothing);
 }
 
@@ -239,4 +240,15 @@ fn held_node_confirms_so_that_its_maintenance_blames_no_release() {
     node.checks("++");
     node.receive(orders.assignment(), orders.files());
     assert_eq!(node.checks("----"), NodeAction::Nothing);
+}
+
+#[test]
+fn release_without_discarded_edits_gets_a_snapshot_before_the_next_one() {
+    let mut node = Node::watching();
+    let edited = Files { edit: Some(Edit::Good), ..Files::of(1) }.tree();
+    node.world.memory.lose_snapshot(Files::of(1).tree());
+    node.world.memory.record_placed(edited);
+    node.world.memory.keep_snapshot(id(9));
+    node.world.assign(Orders { assigned: 2, stable: 1, ..Orders::default() });
+    assert_eq!(node.checks("+"), NodeAction::Try(Files::of(1).tree()));
 }
