@@ -133,6 +133,21 @@ fn hook_receives_the_changed_paths_after_the_reload() {
 }
 
 #[test]
+fn hook_receives_the_paths_of_an_update_that_was_killed_during_the_reload() {
+    let server = Server::start();
+    let machine = Machine::of(&server);
+    machine.ok("pull");
+    let input = machine.root.join("input");
+    machine.write_etc("environment", &format!("ECCFG_HOOK='cat >>{}'\n", input.display()));
+    server.git().clone_of("default").push_file("a.conf", "1\n");
+
+    assert_eq!(pull_with_reload(&machine, "kill -KILL $PPID").status.code(), None);
+    assert!(pull_with_reload(&machine, "true").status.success());
+
+    assert_eq!(fs::read_to_string(input).unwrap(), "a.conf\n");
+}
+
+#[test]
 fn failed_hook_reverts_the_release_and_is_retried_for_the_revert() {
     let server = Server::start();
     let clone = server.git().clone_of("default");

@@ -356,3 +356,19 @@ fn revert_runs_the_hook_that_the_health_depends_on() {
 
     assert_eq!(site.loaded(), "a1 b1", "{printed}");
 }
+
+#[test]
+fn hook_that_succeeds_on_its_second_run_is_tested() {
+    let site = Site::new("");
+    let root = site.node.root.display();
+    let hook = format!("mkdir {root}/first-run && exit 1; sh {root}/mail-server");
+    let commands = format!(
+        "ECCFG_RELOAD=true\nECCFG_HOOK='{hook}'\nECCFG_HEALTH='sh {root}/mail-server health'\n"
+    );
+    site.node.write_etc("environment", &commands);
+
+    let printed = site.deploy("bad");
+
+    assert_eq!(site.loaded(), "a1 b1", "{printed}");
+    assert!(printed.contains("failed its health check"), "{printed}");
+}

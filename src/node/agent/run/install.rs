@@ -1,10 +1,10 @@
 //! Puts a tree into the live directory: a snapshot by renaming it, and any other tree by building it.
 
-use ecconfigd_api::{NodeFailure, NodeHealth, ReleaseId};
+use ecconfigd_api::{NodeFailure, NodeHealth};
 use ecconfigd_base::message::Message;
 use ecconfigd_fleet::node::{BuildAbility, NodeMemory, NodeTree};
 use ecconfigd_worktree::{
-    GLOBAL, LocalChange, RestoreOutcome, SavedEdits, Snapshots, TreeId, TreeValidator,
+    FileStatus, GLOBAL, LocalChange, RestoreOutcome, SavedEdits, Snapshots, TreeId, TreeValidator,
     UpdatedFiles, edit_ids,
 };
 
@@ -82,6 +82,11 @@ impl Run<'_> {
         );
         let copy =
             before.snapshots().find(|(other, _)| other.is_same(tree)).map(|(_, copy)| TreeId(copy));
+        // Queued before the state is stored, because the next run cannot tell what an interrupted one has changed.
+        let queued = self.state.hook_paths.clone();
+        let committed =
+            changed_files(self.working_copy, before.current().release.id(), tree.release.id());
+        self.queue_for_hook(&committed.unwrap_or_default());
         let stored = self.store();
         let mut installation = Installation {
             before: self.live,
@@ -101,7 +106,7 @@ impl Run<'_> {
             self.note_files(&installation.updated);
             self.events.has_installed = true;
             self.events.needs_restart |= needs_restart;
-            self.queue_for_hook(before.current().release.id(), &installation);
+            self.queue_for_hook(&installation.updated.files);
             return Ok(Some(installation));
         }
         // After an interrupted swap, the live directory may have either tree.
@@ -111,6 +116,7 @@ impl Run<'_> {
 
         self.memory = before;
         self.state.restart = pending_restart;
+        self.state.hook_paths = queued;
         self.live =
             ScannedDirectory::scan(self.working_copy, self.state.installed, Some(&self.memory))?;
         match result? {
@@ -286,14 +292,10 @@ impl Run<'_> {
         self.events.has_replaced_tree |= updated.is_new_tree;
     }
 
-    /// Queues the changed files for the hook, with those of the node's own commits, which no update has written.
-    fn queue_for_hook(&mut self, previous: ReleaseId, installation: &Installation) {
-        if self.commands.hook.is_none() {
-            return;
+    fn queue_for_hook(&mut self, files: &[(FileStatus, Vec<u8>)]) {
+        if self.commands.hook.is_some() {
+            self.state.queue_for_hook(files.iter().map(|(_, path)| path));
         }
-        let committed = changed_files(self.working_copy, previous, installation.before.checked_out);
-        let files = installation.updated.files.iter().chain(committed.iter().flatten());
-        self.state.queue_for_hook(files.map(|(_, path)| path));
     }
 }
 

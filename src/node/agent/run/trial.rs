@@ -114,7 +114,7 @@ impl Run<'_> {
     }
 
     /// Makes sure that the current tree has a stored snapshot before an update replaces it. The disk may have been
-    /// full after its trial, and an update uses up a snapshot that is live.
+    /// full after its trial, and an update uses up a snapshot that is live. An older snapshot will do if there is one.
     fn secure_way_back(&mut self) -> Result<(), Error> {
         let current = self.memory.current();
         if self.memory.has_snapshot(current) {
@@ -125,6 +125,9 @@ impl Run<'_> {
             && !self.memory.is_withdrawn(current)
             && let Err(error) = self.take_snapshot()
         {
+            if !self.memory.snapshots().any(|(tree, _)| self.memory.is_acceptable(tree)) {
+                return Err(error);
+            }
             self.update.context.emit(AgentEvent::NoSnapshot(&error));
         }
         Ok(())
@@ -170,7 +173,11 @@ impl Run<'_> {
             let has_hook_failed = self.run_hook().is_err();
             mail_server.verify(method, time_limit, baseline)?;
             // A snapshot has worked with the hook before, so a failure only leaves its paths queued.
-            if has_hook_failed && trial.is_new { self.run_hook() } else { Ok(()) }
+            if has_hook_failed && trial.is_new {
+                self.run_hook()?;
+                mail_server.verify(method, time_limit, baseline)?;
+            }
+            Ok(())
         };
         let method = LoadMethod::restart_if(restarts && mail_server.can_restart());
         let result = attempt(method).map_err(examine);
