@@ -103,3 +103,20 @@ fn secrets_of_earlier_and_rejected_releases_are_still_redacted() {
     let saved = server.bare("default", &["show", "running:mta2/running.conf"]);
     assert_eq!(saved, "******** ********\n");
 }
+
+#[test]
+fn hook_gets_the_path_of_the_plaintext_after_a_revert() {
+    let (server, author) = with_secret("good\n");
+    let node = Machine::named(&server, "mta2");
+    node.ok("pull");
+    let calls = node.root.join("calls");
+    node.write_etc("environment", &format!("ECCFG_HOOK='xargs >>{}'\n", calls.display()));
+    server.git().clone_of("global").push_file("ecconfigd.conf", "rollout { bake = 600 }\n");
+    commit_secret(&author, "bad\n");
+    node.ok("pull");
+    author.ok("rollout abort");
+    node.warns("pull");
+
+    let calls = std::fs::read_to_string(calls).unwrap();
+    assert_eq!(calls.matches(&format!("{PATH} {PATH}.age")).count(), 2, "{calls}");
+}

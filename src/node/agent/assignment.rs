@@ -1,6 +1,7 @@
 //! Reads the node's assignment from a server's response, and relates releases to the commits of a working copy.
 
 use ecconfigd_api::{Assignment, Release, ReleaseId};
+use ecconfigd_base::secret_path;
 use ecconfigd_client::{Remote, ServerRejectionKind, SubclusterHead};
 use ecconfigd_fleet::node::NodeMemory;
 use ecconfigd_worktree::{FileStatus, WorkingCopy, difference};
@@ -79,7 +80,7 @@ pub fn commits_of(working_copy: &WorkingCopy, release: ReleaseId) -> Vec<Oid> {
     commits.take(working_copy.checkouts.len()).collect()
 }
 
-/// The status and tree path of each file that differs between two releases.
+/// The status and tree path of each file that differs between two releases, and of its plaintext if it is a secret.
 ///
 /// # Errors
 /// If the node does not have one of the commits.
@@ -100,7 +101,8 @@ pub fn changed_files(
                 (_, None) => FileStatus::Deleted,
                 _ => FileStatus::Updated,
             };
-            files.push((status, checkout.tree_path(&path)));
+            let paths = secret_path::decrypted(&path).into_iter().chain([path.as_slice()]);
+            files.extend(paths.map(|path| (status, checkout.tree_path(path))));
         }
     }
     Ok(files)
