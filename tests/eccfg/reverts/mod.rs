@@ -344,6 +344,23 @@ fn undo_of_the_first_commit_does_not_load_the_templates() {
 }
 
 #[test]
+fn abort_of_the_first_commit_does_not_load_the_sample_after_other_commits() {
+    let server = Server::start();
+    server.git().clone_of("default").push_file("notes.txt", "unrelated\n");
+    server.git().clone_of("global").push_file("ecconfigd.conf", "rollout { bake = 600 }\n");
+    let node = Machine::new(&server);
+    node.write("default/ecelerity.conf", "# The site's own\n");
+    succeeds(node.run(&format!("bootstrap --fingerprint {} {}", node.fingerprint, node.server)));
+    succeeds(node.run("commit --add-all -m 'Add the existing files'"));
+    succeeds(node.run("pull"));
+
+    succeeds(node.run("rollout abort"));
+    succeeds(node.run("pull"));
+
+    assert_eq!(node.read("default/ecelerity.conf"), "# The site's own\n");
+}
+
+#[test]
 fn revert_runs_the_hook_that_the_health_depends_on() {
     let site = Site::new("");
     let root = site.node.root.display();

@@ -25,6 +25,8 @@ pub struct NodeFacts {
     pub build: BuildAbility,
     /// The [`NodeTree::files`] of the packaged templates, which lack the site's configuration.
     pub templates: Option<Id>,
+    /// Whether the files that the bootstrap has found are no longer local edits, and no stable release has them yet.
+    pub are_found_files_pending: bool,
     /// What the node can do to its mail server.
     pub control: MailServerControl,
     /// Whether `ECCFG_RESTORE` is set.
@@ -78,6 +80,9 @@ impl NodeMemory {
         self.is_touched |= !self.current.is_earlier_configuration()
             && (live.files != self.current.files
                 || (has_edits && live.edits != self.current.edits));
+        if self.may_be_repaired_canary() {
+            self.reject_current();
+        }
 
         if self.loaded().is_some() {
             self.confirm_if_baked();
@@ -95,6 +100,14 @@ impl NodeMemory {
             return NodeAction::CheckOut;
         }
         action
+    }
+
+    /// Whether the mail server has come back from a failure with other files than those that its wave is testing. Its
+    /// health would then vouch for a release that a person has had to repair.
+    fn may_be_repaired_canary(&self) -> bool {
+        let has_been_down = matches!(self.phase, Phase::Watching { downs: 1.. });
+        let is_canary = self.assignment.is_in_wave && !self.assignment.is_held;
+        is_canary && has_been_down && self.is_touched && self.health.is_passing()
     }
 
     fn without_mail_server(&mut self, facts: &NodeFacts) -> NodeAction {
@@ -324,10 +337,20 @@ impl NodeMemory {
     }
 
     /// Whether `tree`, which has the assigned release, would replace the site's configuration with the samples.
-    fn is_templates(&self, tree: NodeTree, facts: &NodeFacts) -> bool {
+    pub fn is_templates(&self, tree: NodeTree, facts: &NodeFacts) -> bool {
         // The files that a bootstrap has found are edits on top of the templates.
         let is_replaced = tree.is_modified() && self.is_assigned(facts.live);
-        facts.templates == Some(tree.files) && !is_replaced && !self.has_snapshot(tree)
+        let is_sample = facts.templates == Some(tree.files) && !is_replaced;
+        (is_sample || self.would_drop_found_files(tree, facts)) && !self.has_snapshot(tree)
+    }
+
+    /// If the commit of the found files is withdrawn, a snapshot makes them edits again. Without one, the node keeps
+    /// them during a stop, and only an undo removes them.
+    fn would_drop_found_files(&self, tree: NodeTree, facts: &NodeFacts) -> bool {
+        let is_stop = tree.position() < facts.live.position();
+        facts.are_found_files_pending
+            && self.is_withdrawn(facts.live)
+            && (is_stop || self.best_snapshot(facts).is_some())
     }
 
     fn assigned_with_live_edits(&self, facts: &NodeFacts) -> Option<NodeTree> {

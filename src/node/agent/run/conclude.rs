@@ -47,7 +47,7 @@ impl Run<'_> {
             let error = result.as_ref().err().filter(|error| !error.is_server_specific());
             record_failure(&mut self.state, error);
         }
-        self.state.has_found_edits &= self.live.tree.is_modified();
+        self.track_found_edits();
         self.state.restart.take_if(|pending| pending.is_done());
         match self.store() {
             Ok(()) => self.clean_up(),
@@ -156,11 +156,12 @@ impl Run<'_> {
             }
             let is_left_out =
                 !assignment.is_held && !self.memory.is_assigned(self.memory.current());
+            let facts = self.facts();
             if is_left_out
                 && self
                     .memory
                     .assigned_tree()
-                    .is_some_and(|tree| self.facts().templates == Some(tree.files))
+                    .is_some_and(|tree| self.memory.is_templates(tree, &facts))
             {
                 context.emit(AgentEvent::TemplatesNotLoaded);
             }
@@ -175,6 +176,18 @@ impl Run<'_> {
             self.state.warned_of_no_reload = true;
             reload::warn_of_missing_command(context);
         }
+    }
+
+    /// Follows the found edits while a person prepares their commit. Only a stable release ends them, because a
+    /// rollout may still be stopped.
+    fn track_found_edits(&mut self) {
+        if self.live.tree.release != self.memory.assignment().stable {
+            return;
+        }
+        let state = &mut self.state;
+        state.has_found_edits &= self.live.tree.is_modified();
+        let is_found = state.has_found_edits || state.found_edits == self.live.edits;
+        state.found_edits = self.live.edits.filter(|_| is_found);
     }
 
     /// Repeats a DuraVIP announcement that is still due after a reload.

@@ -18,7 +18,7 @@ mod trial;
 use std::env;
 use std::path::PathBuf;
 
-use ecconfigd_api::{Assignment, NodeFailure, NodeHealth, Release};
+use ecconfigd_api::{Assignment, FailureStage, NodeFailure, NodeHealth, Release};
 use ecconfigd_client::Remote;
 use ecconfigd_fleet::node::{
     AssignedFiles, BuildAbility, MailServerControl, NodeAction, NodeFacts, NodeMemory, NodeTree,
@@ -306,7 +306,14 @@ impl Run<'_> {
     /// Carries out the actions that the memory chooses, until none is left.
     fn drive(mut self) -> Result<UpdateResult, Error> {
         for _ in 0..MAX_ACTIONS {
+            let was_watching = self.memory.is_watching();
             let action = self.memory.next(&self.facts(), moment::since_boot());
+            if was_watching && self.memory.is_touched() && !self.memory.is_settled() {
+                let output = vec!["the mail server has come back with edited files".into()];
+                let stage = FailureStage::Health;
+                let failure = NodeFailure { stage, output, ..NodeFailure::default() };
+                self.note_rejection(self.memory.current(), failure);
+            }
             let result = match action {
                 NodeAction::Nothing => break,
                 NodeAction::Wait => return self.conclude(UpdateResult::Waiting),
@@ -362,11 +369,13 @@ impl Run<'_> {
         // If the commits cannot be read, they cannot be built either.
         let is_untouched = || self.working_copy.is_untouched_templates(&commits).unwrap_or(false);
         let templates = assigned_files.filter(|_| is_untouched()).or(self.state.template_files);
+        let found = self.state.found_edits;
         NodeFacts {
             live: self.live.tree,
             is_checked_out: self.live.checked_out == release && !self.working_copy.is_moving(),
             build: self.build,
             templates,
+            are_found_files_pending: found.is_some() && found != self.live.edits,
             control: match mail_server {
                 None => MailServerControl::None,
                 Some(server) if server.can_restart() => MailServerControl::Restart,

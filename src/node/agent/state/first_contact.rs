@@ -51,7 +51,8 @@ pub fn first_contact(
     AgentState::update(&working_copy.paths.state, |record| {
         // A node that begins with the templates has no configuration of its own that they could replace.
         record.template_files =
-            template_files.filter(|files| live.tree.is_modified() || live.tree.files != *files);
+            template_files.filter(|files| live.tree.edits.is_some() || live.tree.files != *files);
+        record.found_edits = live.edits;
         record.memory = Some(memory);
         record.boot = moment::boot();
         record.installed = Some(live);

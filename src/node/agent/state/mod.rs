@@ -61,7 +61,9 @@ pub struct AgentState {
     pub(crate) probe_guard: Option<Box<ProbeBaseline>>,
     /// Identifies the files of the packaged templates, to which an undo of the first commit leads back.
     pub(crate) template_files: Option<Id>,
-    /// Whether nobody has committed or discarded the edits that the bootstrap has found.
+    /// [`ScannedDirectory::edits`] of the files that the bootstrap has found, until a stable release is without them.
+    pub(crate) found_edits: Option<Id>,
+    /// Whether tracked files are among them.
     pub(crate) has_found_edits: bool,
     /// Whether the warning about a missing reload command has been printed.
     pub(crate) warned_of_no_reload: bool,

@@ -110,6 +110,7 @@ impl World {
             },
             templates: (scenario.effects[0] == Effect::Templates)
                 .then(|| Files::of(0).tree().files),
+            are_found_files_pending: false,
             control: if scenario.can_restart {
                 MailServerControl::Restart
             } else {

@@ -252,3 +252,23 @@ fn release_without_discarded_edits_gets_a_snapshot_before_the_next_one() {
     node.world.assign(Orders { assigned: 2, stable: 1, ..Orders::default() });
     assert_eq!(node.checks("+"), NodeAction::Try(Files::of(1).tree()));
 }
+
+#[test]
+fn canary_that_comes_back_with_edits_rejects_the_release() {
+    for (is_in_wave, before, after, is_rejected) in [
+        (true, "+-", "-+", true),
+        (true, "+", "+-+", true),
+        (true, "+", "++", false),
+        (true, "+", "+-", false),
+        (false, "+-", "+", false),
+    ] {
+        let mut node = Node::watching();
+        let orders = node.world.orders;
+        node.receive(Assignment { is_in_wave, ..orders.assignment() }, orders.files());
+        node.checks(before);
+        node.world.host.live.edit = Some(Edit::Good);
+        node.checks(after);
+        let memory = &node.world.memory;
+        assert_eq!(memory.has_rejected_assignment(true), is_rejected, "{before} {after}");
+    }
+}
