@@ -222,7 +222,8 @@ class Operator:
             self.author.with_api(token=token, member=member)
 
     def _revoke_node(self):
-        name = self.rng.choice(self.nodes).name
+        # One node stays, because a subcluster without any needs no confirmation.
+        name = self.rng.choice(self.nodes[:-1]).name
         need(self._eccfg(self._begin("revoke node", name), "nodes", "revoke", name))
         self._meanwhile()
 

@@ -16,7 +16,7 @@ from history import REJECTED
 
 from . import markers
 from .markers import GLOBAL, GOOD, INVALID, LATE
-from .site import BAKE, PLAINTEXT, SUBCLUSTERS, WITH_WAVES
+from .site import BAKE, CONFIRM, PLAINTEXT, SUBCLUSTERS, WITH_WAVES
 from .transcript import now
 
 # Seconds by which two readings of the clocks can be off.
@@ -320,6 +320,12 @@ class Oracle:
         faults = self._possible(["node fault"], target=node.name)
         return sum(fault.command == "kill" and start - CLOCK_ERROR <= fault.start <= end for fault in faults)
 
+    def _had_outage_in_trial(self, node, loaded, reverted):
+        """Whether the machine was frozen for the `confirm` time, from a load until its revert. See docs/nodes.md."""
+        return any(fault.command == "pause" and fault.end - fault.start >= CONFIRM
+                   and abs(fault.start - loaded) <= 1 and fault.end <= reverted + CLOCK_ERROR
+                   for fault in self._possible(["node fault"], target=node.name))
+
     def failures_are_remembered(self):
         """A healthy mail server gets a bad tree once, or twice if the first trial was interrupted."""
         for node in self.site.nodes:
@@ -370,6 +376,7 @@ class Oracle:
                     yield f"{node.name} loaded a new tree without {set(lost)} at {load.time}"
                 # Two interrupted trials reject a tree, and a retry shows that it may have been withdrawn.
                 is_excused = (self._kills(node, first_run[before], load.time) >= 2
+                              or self._had_outage_in_trial(node, first_run[before], load.time)
                               or _any_between(self._retries(), first_run[before], load.time))
                 was_stable = any(time < load.time and stable == before for time, stable in statuses)
                 if was_stable and before <= lasting and not is_excused:

@@ -29,7 +29,8 @@ BAKE = 1
 COMMAND_TIMEOUT = 90
 # Files whose names begin with this need approval, and so do the settings.
 GUARDED = "guarded"
-SETTINGS = f"""nodes {{ confirm = 4 }}
+CONFIRM = 4
+SETTINGS = f"""nodes {{ confirm = {CONFIRM} }}
 group "canary" {{ nodes = ( "*0" ) }}
 rollout "east" {{ freeze = no  waves = ( "canary" "50%" )  bake = {BAKE} }}
 rollout "west" {{ freeze = no  waves = ( "canary" )  bake = {BAKE} }}
