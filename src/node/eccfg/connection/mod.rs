@@ -136,7 +136,11 @@ impl Session {
                 ConnectOptions { avoids_impaired: true, skips_restarting: !impaired.is_empty() };
             let mut remote = match connect(self, untried, login, options) {
                 Ok(remote) => remote,
-                Err(error) if !error.is_server_specific() && impaired.is_empty() => {
+                Err(error)
+                    if !error.is_server_specific()
+                        && impaired.is_empty()
+                        && failures.is_empty() =>
+                {
                     return Err(error);
                 }
                 Err(error) => {
