@@ -101,7 +101,11 @@ fn secret_that_a_node_fetches_from_a_follower_is_audited() {
     let notes = machines.all[member].root().join("var/ecconfigd/audit-notes");
     eventually("the notes are imported", || notes.metadata().unwrap().len() == 0);
     let audit = succeeds(machines.ecconfigd(member, &["audit"]));
-    let records = Vec::from_iter(audit.lines().filter(|line| line.contains("fetched")));
+    // A kill between the import and the truncation of the notes repeats the record.
+    let mut records =
+        Vec::from_iter(audit.lines().filter_map(|line| Some(line.split_once("UTC")?.1)));
+    records.retain(|record| record.contains("fetched"));
+    records.dedup();
     let [record] = records[..] else { panic!("{audit}") };
     assert!(record.contains("node mta1"), "{record}");
     assert!(record.contains("fetched secret a.key of subcluster default at revision"), "{record}");
