@@ -118,10 +118,11 @@ impl Failure {
             | ErrorKind::QuotaExceeded
             | ErrorKind::ReadOnlyFilesystem
             | ErrorKind::PermissionDenied => Self::cannot_write(dir, error),
-            _ => Self::system(
-                Message::new(format!("cannot open the replication log in {}", dir.display()))
-                    .because(error),
-            ),
+            kind => {
+                let code = if kind == ErrorKind::InvalidData { EX_CONFIG } else { EX_OSERR };
+                let summary = format!("cannot open the replication log in {}", dir.display());
+                Self::new(code, Message::new(summary).because(error))
+            }
         }
     }
 
@@ -146,7 +147,7 @@ impl Failure {
     pub(super) fn log_failed(cause: &str) -> Self {
         Self::system(
             Message::new(format!("exiting because the replication log failed: {cause}"))
-                .note("the server checks the entire log at its next start"),
+                .note("at its next start, the server checks the log, and replaces it if other members have a better one"),
         )
     }
 

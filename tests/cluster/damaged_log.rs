@@ -173,11 +173,10 @@ fn only_copy_of_a_damaged_log_is_preserved_and_the_error_gives_advice() {
     zero_the_first_page(&log);
     let damaged = fs::read(&log).unwrap();
     let output = fails(machines.ecconfigd(0, &[]));
-    assert!(output.contains("no other member has a copy"), "{output}");
-    assert!(output.contains("ecconfigd recover --force-new-cluster"), "{output}");
+    assert!(output.contains("log is damaged") && output.contains("ecconfigd recover"), "{output}");
     assert_eq!(fs::read(&log).unwrap(), damaged);
     let output = succeeds(machines.ecconfigd(0, &["recover", "--force-new-cluster"]));
-    assert!(output.contains("The log is corrupt"), "{output}");
+    assert!(output.contains("The log is missing or damaged"), "{output}");
     machines.start(0);
     assert_eq!(machines.read(0, "default/boot/some.conf"), "acknowledged\n");
     succeeds(machines.push(0, "default", "some.conf", "after\n"));

@@ -167,7 +167,7 @@ fn reload_repairs_a_corrupt_pack_and_logs_it() {
     flip(&newest(&repository(&machines, 1), "pack"));
     let member = machines.all[1].running();
     member.signal(Signal::SIGHUP);
-    member.wait_for_log("and has been repaired with objects from m0");
+    member.wait_for_log("and has been repaired");
     assert!(member.log().contains("was damaged (objects/pack/pack-"), "{}", member.log());
     assert!(repository(&machines, 1).join("ecconfigd-damaged").is_dir());
     wait_for_content(&machines, 1, "x\n", "the repository is repaired");
@@ -197,7 +197,7 @@ fn corrupt_file_is_never_served_and_is_repaired() {
     let reply = machines.curl(1, &path).send();
     assert_eq!(reply.status, 503, "{:?}", reply.headers);
     assert!(reply.header("retry-after").is_some(), "{:?}", reply.headers);
-    machines.all[1].running().wait_for_log("and has been repaired with objects from m0");
+    machines.all[1].running().wait_for_log("and has been repaired");
     eventually("the file is served again", || {
         let reply = machines.curl(1, &path).send();
         assert!(reply.status == 503 || reply.text() == content);

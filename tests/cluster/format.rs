@@ -26,6 +26,7 @@ fn format_waits_for_a_read_replica_and_is_copied_to_directories_and_backups() {
     machines.stop(0);
     let state = machines.all[0].root().join("var/ecconfigd");
     fs::remove_dir_all(state.join("cluster")).unwrap();
+    succeeds(machines.ecconfigd(0, &["recover", "--force-new-cluster"]));
     machines.start_upgraded_with_format_held(0);
 
     succeeds(machines.try_join(1));

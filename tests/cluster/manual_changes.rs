@@ -14,7 +14,8 @@ fn reload_reverts_a_manual_change() {
     member.bare("default", &["update-ref", "refs/heads/boot", "boot~1"]);
     member.bare("default", &["update-ref", "refs/heads/mine", "boot"]);
     member.signal(Signal::SIGHUP);
-    member.wait_for_log("repository of subcluster default was modified outside the cluster");
+    member
+        .wait_for_log("repository of subcluster default was changed or replaced outside ecconfigd");
     eventually("the change is reverted", || machines.read(2, "default/boot/some.conf") == "x\n");
     machines.assert_same("default");
 }

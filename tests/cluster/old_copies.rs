@@ -24,6 +24,51 @@ fn restore(machines: &Machines, number: usize, copy: &PathBuf) {
     fs::rename(copy, state(machines, number)).unwrap();
 }
 
+/// Like [`restore`], but the log keeps its inode, as when a virtual machine is reverted to a snapshot.
+fn revert(machines: &Machines, number: usize, copy: &PathBuf) {
+    let [current, old] = [&state(machines, number), copy].map(|dir| dir.join("cluster/log"));
+    fs::write(&current, fs::read(&old).unwrap()).unwrap();
+    fs::rename(current, old).unwrap();
+    restore(machines, number, copy);
+}
+
+#[test]
+fn member_whose_commits_a_reverted_majority_has_lost_sets_them_aside() {
+    let mut machines = Machines::cluster(3);
+    (0..3).for_each(|number| machines.stop(number));
+    let copies = [0, 1].map(|number| copy(&machines, number));
+    (0..3).for_each(|number| machines.start(number));
+    let push = |machines: &Machines, content| {
+        eventually("the commit is accepted", || {
+            machines.push(0, "default", "some.conf", content).status.success()
+        });
+    };
+    push(&machines, "lost\n");
+    assert_eq!(machines.read(2, "default/boot/some.conf"), "lost\n");
+    (0..3).for_each(|number| machines.stop(number));
+    for number in [0, 1] {
+        revert(&machines, number, &copies[number]);
+        machines.start(number);
+    }
+    push(&machines, "kept\n");
+
+    machines.start(2);
+    eventually("the member exits", || !machines.all[2].server.as_mut().unwrap().is_running());
+    machines.kill(2);
+    machines.start(2);
+    machines.wait_for_members(0..3);
+    machines.assert_same("default");
+    assert_eq!(machines.read(2, "default/boot/some.conf"), "kept\n");
+    eventually("there is an alert", || {
+        machines.curl(2, "/readyz").send().text().contains("set aside")
+    });
+    let log = machines.all[2].log();
+    let bundle = log.split("git clone --branch boot ").nth(1).unwrap().split('`').next().unwrap();
+    let clone = machines.git(0).clone_of("default");
+    succeeds(clone.git(&["fetch", bundle, "boot"]));
+    assert_eq!(succeeds(clone.git(&["show", "FETCH_HEAD:some.conf"])), "lost\n");
+}
+
 #[test]
 fn restored_copy_cannot_cause_the_loss_of_acknowledged_changes() {
     let mut machines = Machines::cluster(3);

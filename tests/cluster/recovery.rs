@@ -2,9 +2,11 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use crate::fixture::machines::{Machines, column};
-use crate::fixture::{eventually, fails, succeeds, text};
+use crate::fixture::scale::timeout;
+use crate::fixture::{Options, eventually, fails, succeeds, text};
 use crate::joint_push::push_both;
 
 #[test]
@@ -137,9 +139,22 @@ fn recovery_without_one_repository_names_it_and_keeps_the_others() {
     fs::remove_dir_all(state.join("repo/default")).unwrap();
     fs::remove_dir_all(state.join("repo/.inbox")).unwrap();
     let output = machines.ecconfigd(survivor, &["recover", "--force-new-cluster"]);
-    assert!(text(&output).contains("subcluster default is lost"), "{}", text(&output));
+    assert!(text(&output).contains("default: LOST"), "{}", text(&output));
     succeeds(output);
     machines.start(survivor);
     assert_eq!(machines.read(survivor, "global/boot/notes.txt"), "first\n");
     assert_eq!(machines.read(survivor, "global/boot/last.txt"), "last\n");
+}
+
+#[test]
+fn loss_and_return_of_a_member_are_logged() {
+    let mut machines = Machines::cluster_with(2, || Options {
+        environment: vec![timeout("ABSENCE_INTERVAL", Duration::from_millis(200))],
+        ..Options::default()
+    });
+    machines.kill(1);
+    machines.all[0].running().wait_for_log("Member m1 does not respond");
+    assert!(fails(machines.push(0, "default", "a.conf", "a\n")).contains("ecconfigd recover"));
+    machines.start(1);
+    machines.all[0].running().wait_for_log("Member m1 responds again");
 }

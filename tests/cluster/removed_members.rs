@@ -72,7 +72,7 @@ fn unlisted_member_is_rejected_immediately_and_after_restarts() {
     let mut machines = Machines::cluster(3);
     let mut open: Vec<MemberClient> = (0..2).map(|to| connect(&machines, 2, to).unwrap()).collect();
     for connection in &mut open {
-        assert_eq!(connection.request("/standing", "null").unwrap().0, 200);
+        assert_eq!(connection.request("/standing", "0").unwrap().0, 200);
     }
     machines.list(&[0, 1]);
     machines.wait_for_members([0, 1]);
@@ -175,10 +175,9 @@ fn listed_member_can_be_removed_by_command() {
     let output = fails(machines.ecconfigd(0, &["members", "remove", "m7"]));
     assert!(output.contains("server m7 has not been admitted to this cluster"), "{output}");
     let member = machines.members().into_iter().find(|member| member["name"] == "m2").unwrap();
-    succeeds(
-        machines.ecconfigd(1, &["members", "admit", "other", member["key"].as_str().unwrap()]),
-    );
-    assert_eq!(machines.curl(1, "/members").send().json()["admitted"][0]["name"], "other");
+    let admit = ["members", "admit", "clone", member["key"].as_str().unwrap()];
+    let output = fails(machines.ecconfigd(1, &admit));
+    assert!(output.contains("this key belongs to member m2"), "{output}");
     let output = succeeds(machines.ecconfigd(1, &["members", "remove", "m2"]));
     assert!(output.contains("Removed m2 from the cluster"), "{output}");
     machines.wait_for_members([0, 1]);

@@ -124,14 +124,12 @@ fn torn_copy_of_a_member_is_repaired_from_the_others() {
     assert!(!later.is_empty());
     later.iter().for_each(|path| fs::remove_file(path).unwrap());
     machines.start(torn);
-    assert!(
-        machines.all[torn].log().contains("subcluster default is missing its latest revisions")
-    );
+    machines.all[torn].running().wait_for_log("has been repaired");
     eventually("the member has caught up", || {
         let reply = machines.curl(torn, "/config/default/boot/some.conf").send();
         reply.status == 200 && reply.text() == "after\n"
     });
     machines.assert_same("default");
     let log = machines.all[torn].log();
-    assert!(!log.contains("modified outside the cluster") && !log.contains("ERROR"), "{log}");
+    assert!(!log.contains("ERROR"), "{log}");
 }

@@ -90,13 +90,14 @@ fn missing_objects_are_requested_until_a_member_returns() {
     fs::remove_dir_all(state.join("repo/default")).unwrap();
     machines.start(1);
     let member = machines.all[1].running();
-    member.wait_for_log("cannot fetch the missing objects of subcluster default");
-    member.wait_for_log("start the other members, or restore");
+    member.wait_for_log("cannot repair the repository of subcluster default");
+    member.wait_for_log("or start the other members");
     machines.start(0);
     eventually("the repository is repaired", || {
         machines.curl(1, "/config/default/boot/some.conf?consistent").send().status == 200
     });
     assert_eq!(machines.read(1, "default/boot/some.conf"), "x\n");
+    machines.all[1].running().wait_for_log("has been repaired with objects from m0");
     machines.assert_same("default");
 }
 

@@ -142,7 +142,7 @@ fn changed_running_option_is_drift_but_formatting_is_not() {
 
 #[test]
 fn a_node_keeps_the_last_valid_settings_and_commits_no_invalid_ones() {
-    let (server, machine) = node("drift = restore restore_after = 0");
+    let (mut server, machine) = node("drift = restore restore_after = 0");
     let global = server.git().clone_of("global");
     global.write("ecconfigd.conf", "nodes {\n");
     server.commit_unchecked("global", &global);

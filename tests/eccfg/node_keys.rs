@@ -348,14 +348,9 @@ fn node_can_write_only_its_own_files() {
 fn keys_survive_the_loss_of_the_raft_log() {
     let mut server = Server::start();
     let one = node(&server, "mta1");
-    let listen = server.address.to_string();
     let copy = server.root.join("var/ecconfigd/node-keys");
     eventually("the keys are copied to a file", || copy.exists());
-    // Simulate restoring a backup.
-    assert!(server.stop().success());
-    fs::remove_dir_all(server.root.join("var/ecconfigd/cluster")).unwrap();
-    let arguments = vec!["--listen".to_owned(), listen];
-    let _server = server.start_again(Options { arguments, ..Options::default() });
+    server.recover(|server| fs::remove_dir_all(server.state("cluster")).unwrap());
     one.ok("pull --auto");
 }
 

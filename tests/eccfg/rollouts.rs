@@ -444,7 +444,7 @@ fn window_at(opens: i64, zone: &str) -> String {
 #[test]
 fn change_waits_for_the_maintenance_window() {
     let opens = (unix_now() / 60 + 120) * 60;
-    let site = Site::with_settings(&window_at(opens, "Asia/Kolkata"));
+    let mut site = Site::with_settings(&window_at(opens, "Asia/Kolkata"));
     let summary = format_utc("opens %a %F %R IST", opens + 19_800);
     site.nodes[0].write("a.conf", "second\n");
     let notice = site.nodes[0].ok("commit -m Second");
@@ -565,12 +565,11 @@ fn new_node_starts_with_the_stable_revision() {
 
 #[test]
 fn node_that_follows_a_restored_history_still_waits_for_its_wave() {
-    let site = Site::without_waves();
+    let mut site = Site::without_waves();
     site.clone.push_file("a.conf", "lost\n");
     site.pull_all();
     site.clone.git(&["reset", "--hard", "HEAD~"]);
-    site.server.bare("default", &["update-ref", "refs/heads/boot", &site.clone.rev("HEAD")]);
-    site.server.signal(nix::sys::signal::Signal::SIGHUP);
+    site.server.import_commits("default", &site.clone);
     eventually("the server is back at revision 2", || {
         site.status().starts_with("Rollout of revision 2 ")
     });
@@ -607,7 +606,7 @@ fn server_that_has_lost_all_reports_does_not_skip_the_waves() {
 
 #[test]
 fn an_error_in_the_settings_does_not_end_a_freeze() {
-    let site = Site::with_settings("rollout \"default\" { freeze = yes }");
+    let mut site = Site::with_settings("rollout \"default\" { freeze = yes }");
     site.clone.push_file("a.conf", "second\n");
     let global = site.server.git().clone_of("global");
     global.write("ecconfigd.conf", global.read("ecconfigd.conf") + "metrics { alow = ( ) }\n");

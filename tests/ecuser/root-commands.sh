@@ -72,7 +72,7 @@ root 0 global verify full.tar
 
 kill -KILL "$server"
 wait "$server" || true
-root 0 'All entries in this server.s log are applied' recover --force-new-cluster
+root 0 'is now standalone' recover --force-new-cluster
 root 0 global verify
 find $state -mindepth 1 -delete
 root 0 '' restore full.tar

@@ -42,8 +42,9 @@ MUTATIONS = {
     "predecessor-counts": Mutation(
         search("two_nodes_together"),
         "rollout/progress.rs",
-        "(handled.epoch, handled.retries, handled.release) == (input.epoch, state.retries, candidate)",
-        "(handled.epoch, handled.retries) == (input.epoch, state.retries)"
+        "(handled.epoch, handled.retries, handled.release)\n"
+        "            == (state.epoch.number, state.retries, candidate)",
+        "(handled.epoch, handled.retries) == (state.epoch.number, state.retries)"
         "&& (handled.release == candidate || handled.obstacle.is_some())",
     ),
     # A failure counts although the stable release does not work on the node either.

@@ -8,6 +8,7 @@ use std::path::Path;
 
 use tempfile::tempdir;
 
+use crate::fixture::first_start::without_new_site;
 use crate::fixture::installation::{
     EX_USAGE, empty_installation, environment, fails_with, installation_with, serve,
     write_environment,
@@ -86,7 +87,7 @@ fn mail_server_arguments_cause_a_warning_and_ecconfigd_args_win() {
     };
     let options = Options { prepare: Some(prepare), level: Some(7), ..Options::default() };
     let server = Server::with(options);
-    let log = server.log();
+    let log = without_new_site(&server.log());
     assert!(log.contains(" WARN ") && log.lines().count() == 1, "{log}");
     assert!(
         log.contains("ignoring \"-n service1\", which is probably meant for the mail server"),
@@ -119,7 +120,7 @@ fn unusable_environment_file_causes_a_warning() {
     ] {
         let server =
             Server::with(Options { prepare: Some(prepare), level: Some(4), ..Options::default() });
-        let log = server.log();
+        let log = without_new_site(&server.log());
         let file = environment(&server.root);
         assert!(log.contains(" WARN ") && log.lines().count() == 1, "{log}");
         assert!(log.contains(culprit) && log.contains(file.to_str().unwrap()), "{log}");

@@ -316,21 +316,6 @@ fn restore_requires_a_stopped_server_and_an_empty_directory() {
 }
 
 #[test]
-fn backup_fails_with_neither_a_log_nor_valid_accounts() {
-    let mut server = Server::start();
-    server.stop();
-    fs::remove_dir_all(server.state("cluster")).unwrap();
-    let accounts = server.root.join("var/ecconfigd/accounts");
-    let file = server.root.join("backup");
-    for content in ["admin:king:$argon2id$\n", "# nobody\n"] {
-        fs::write(&accounts, content).unwrap();
-        let printed = fails(run_at(&server.root, &["backup", file.to_str().unwrap()]));
-        assert!(printed.contains("cannot back up the accounts"), "{printed}");
-        assert!(!file.exists());
-    }
-}
-
-#[test]
 fn restore_does_not_replace_a_symbolic_link() {
     let server = Server::start();
     let file = backup(&server, "backup");

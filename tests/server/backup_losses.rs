@@ -8,19 +8,15 @@ use crate::fixture::{Server, fails, succeeds, text};
 #[test]
 fn each_new_loss_is_reported_and_keeps_the_previous_backup() {
     let mut server = Server::start();
-    for name in ["west", "east"] {
-        assert_eq!(server.curl(&format!("/subclusters/{name}")).method("PUT").status, 201);
-    }
+    assert_eq!(server.curl("/subclusters/east").method("PUT").status, 201);
     assert!(server.curl("/subclusters/east").method("DELETE").status < 300);
     server.stop();
     let archive = server.root.join("backup.tar").display().to_string();
     succeeds(server.ecconfigd(&["backup", &archive], ""));
 
     let losses = [
-        ("repo/west", "the repository of subcluster west is missing"),
         ("removed", "the repository of deleted subcluster east is missing"),
         ("audit", "is damaged or was edited"),
-        ("cluster", "the replication log"),
     ];
     for (number, (dir, message)) in (1..).zip(losses) {
         let previous = fs::read(&archive).unwrap();
@@ -38,16 +34,4 @@ fn each_new_loss_is_reported_and_keeps_the_previous_backup() {
         );
         assert!(!Path::new(&format!("{archive}.before-damage-{}", number + 1)).exists(), "{dir}");
     }
-}
-
-#[test]
-fn manual_commit_that_the_server_has_not_adopted_is_reported() {
-    let server = Server::start();
-    let clone = server.git().clone_of("default");
-    clone.write("notes.txt", "by hand\n");
-    clone.commit("Add notes");
-    succeeds(clone.git(&["push", server.repository("default").to_str().unwrap(), "boot"]));
-    let archive = server.root.join("backup.tar").display().to_string();
-    let printed = text(&server.ecconfigd(&["backup", &archive], ""));
-    assert!(printed.contains("skipped a manual change to subcluster default"), "{printed}");
 }

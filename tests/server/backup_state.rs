@@ -14,7 +14,7 @@ use crate::fixture::{Options, Server, ecconfigd, succeeds};
 /// Another test ensures that this state has a row in every table.
 const SAMPLE: &str = include_str!("../../src/server/replication/tests/formats/snapshot.json");
 /// The tables that describe one log and its members.
-const NOT_RESTORED: [&str; 3] = ["admissions", "origin", "outcomes"];
+const NOT_RESTORED: [&str; 4] = ["admissions", "history", "origin", "outcomes"];
 
 fn is_empty(table: &Value) -> bool {
     table.as_object().is_some_and(|rows| rows.values().all(is_empty))

@@ -1,7 +1,6 @@
 //! CONFLICT: a subcluster rejects pulls and commits until an administrator resolves it.
 
 use std::fs;
-use std::path::PathBuf;
 use std::sync::Barrier;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -148,61 +147,25 @@ fn entering_and_resolving_are_idempotent() {
 
 #[test]
 fn conflict_cannot_be_resolved_while_the_repository_is_damaged() {
-    let server = Server::start();
+    let mut server = Server::start();
     let clone = server.git().clone_of("default");
-    clone.write("dir/file.conf", "content\n");
     let commit = clone.push_file("default/a.conf", "a\n");
-    succeeds(clone.git(&["push", "--quiet", "origin", "boot:topic", "boot:running"]));
-    server.unpack("default");
-    let object = |name: &str| server.object("default", &clone.rev(name));
-    let reference = |name: &str| server.repository("default").join("refs/heads").join(name);
+    // The new log lacks the packs, so it cannot repair the damage.
+    server.recover(|server| server.unpack("default"));
     enter_conflict(&server, "default");
-    let nowhere = format!("points to {}, which is missing or not a commit", "1".repeat(40));
-    for (damage, message) in [
-        (
-            Damage::Remove(object("HEAD:default/a.conf")),
-            "\"default/a.conf\" is missing from refs/heads/boot",
-        ),
-        (Damage::Remove(object("HEAD:dir")), "a tree is missing from refs/heads/boot"),
-        (Damage::Remove(object("HEAD^")), "a commit is missing from the history"),
-        (
-            Damage::Remove(object("HEAD")),
-            &format!("points to {commit}, which is missing or not a commit"),
-        ),
-        (Damage::Write(reference("topic"), "1".repeat(40)), &format!("refs/heads/topic {nowhere}")),
-        (Damage::Write(reference("boot"), "1".repeat(40)), &format!("refs/heads/boot {nowhere}")),
-        (Damage::Write(reference("boot"), "nonsense".into()), "cannot read refs/heads/boot"),
-        (Damage::Remove(reference("boot")), "refs/heads/boot is missing"),
-        (Damage::Remove(reference("running")), "refs/heads/running is missing"),
-    ] {
-        let undo = damage.apply();
-        let reply = resolve(&server, "default");
-        assert_eq!(reply.status, 409, "{message}: {reply:?}");
-        let text = reply.text();
-        assert!(text.starts_with("subcluster default is still in CONFLICT: "), "{text}");
-        assert!(text.contains(message), "{message}: {text}");
-        assert!(
-            text.ends_with("on the server, then run `eccfg subcluster resolve default` again\n"),
-            "{text}"
-        );
-        undo();
-    }
-    assert_eq!(resolve(&server, "default").json()["conflict"], json!(false));
+    let object = server.object("default", &clone.rev("HEAD:default/a.conf"));
+    let saved = server.root.join("saved");
+    fs::rename(&object, &saved).unwrap();
+    let reply = resolve(&server, "default");
+    assert_eq!(reply.status, 409, "{reply:?}");
+    let text = reply.text();
+    assert!(text.starts_with("subcluster default is still in CONFLICT: "), "{text}");
+    assert!(text.contains("\"default/a.conf\" is missing from refs/heads/boot"), "{text}");
+
+    fs::rename(saved, object).unwrap();
+    eventually("the conflict is resolved", || resolve(&server, "default").status == 200);
     server.fsck("default");
     assert_eq!(server.git().clone_of("default").rev("HEAD"), commit);
-}
-
-#[test]
-fn manual_branch_reset_is_visible_after_resolving() {
-    let server = Server::start();
-    let clone = server.git().clone_of("default");
-    let first = clone.rev("HEAD");
-    clone.push_file("default/a.conf", "a\n");
-    enter_conflict(&server, "default");
-    server.bare("default", &["update-ref", "refs/heads/boot", &first]);
-    let status = resolve(&server, "default").json();
-    assert_eq!((&status["revision"], &status["commit"]), (&json!(1), &json!(first)));
-    assert_eq!(server.git().clone_of("default").rev("HEAD"), first);
 }
 
 #[test]
@@ -300,18 +263,14 @@ fn only_administrators_may_enter_and_resolve_a_conflict() {
 }
 
 #[test]
-fn subcluster_with_unreadable_overrides_is_not_served() {
+fn conflict_survives_the_loss_of_its_file() {
     let mut server = Server::start();
     enter_conflict(&server, "default");
-    let file = server.repository("default").join("ecconfigd-orders.json");
-    // Stop cleanly, or the server would recreate the file by replaying the log.
     server.stop();
-    fs::write(&file, "{\"conflict\":").unwrap();
+    fs::write(server.repository("default").join("ecconfigd-orders.json"), "{\"conflict\":")
+        .unwrap();
     let server = server.start_again(Options::default());
-    assert!(server.log().contains("ecconfigd-orders.json: EOF"), "{}", server.log());
-    assert_eq!(server.curl("/config/default/boot/").send().status, 503);
-    fs::remove_file(&file).unwrap();
-    assert_eq!(server.curl("/config/default/boot/").send().status, 200);
+    assert_eq!(server.curl("/subclusters/default").send().json()["conflict"], json!(true));
 }
 
 #[test]
@@ -354,28 +313,6 @@ fn acknowledged_change_survives_a_kill() {
         assert!(Some(is_in_conflict) == acknowledged || is_in_conflict == lost);
         resolve(&server, "default");
         server.assert_no_leftovers("default");
-    }
-}
-
-enum Damage {
-    Remove(PathBuf),
-    Write(PathBuf, String),
-}
-
-impl Damage {
-    /// Damages the repository, and returns a function that repairs it.
-    fn apply(self) -> impl FnOnce() {
-        let (Self::Remove(path) | Self::Write(path, _)) = &self;
-        let path = path.clone();
-        let content = fs::read(&path).unwrap();
-        fs::remove_file(&path).unwrap();
-        if let Self::Write(_, content) = self {
-            fs::write(&path, content + "\n").unwrap();
-        }
-        move || {
-            let _ = fs::remove_file(&path);
-            fs::write(&path, content).unwrap();
-        }
     }
 }
 

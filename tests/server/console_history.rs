@@ -4,7 +4,7 @@ use crate::fixture::{Server, succeeds};
 
 #[test]
 fn history_is_filtered_by_author_message_and_days_of_a_time_zone() {
-    let server = Server::start();
+    let mut server = Server::start();
     let clone = server.git().clone_of("default");
     // In Berlin, 2024-03-31 had 23 hours.
     let commits = [

@@ -4,7 +4,6 @@ use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::thread;
 
-use nix::sys::signal::Signal;
 use serde_json::json;
 
 use crate::fixture::{Options, Reply, Server, succeeds};
@@ -109,9 +108,8 @@ fn copy_that_changes_nothing_creates_no_commit() {
 fn empty_subcluster_can_be_a_destination_but_not_a_source() {
     let mut server = Server::start();
     let path = server.repository("empty");
-    succeeds(server.git().run(&["init", "--quiet", "--bare", path.to_str().unwrap()]));
-    server.signal(Signal::SIGHUP);
-    server.wait_for("READY=1");
+    let init = ["init", "--quiet", "--bare", path.to_str().unwrap()];
+    server.recover(|server| _ = succeeds(server.git().run(&init)));
     for (to, history) in [("default", false), ("west", true)] {
         let reply = copy(&server, "empty", to, history);
         let message = "subcluster empty has no revisions yet\n";

@@ -7,7 +7,7 @@ use std::path::Path;
 use nix::sys::signal::Signal;
 use nix::unistd::geteuid;
 
-use crate::fixture::{Options, Raw, Server, assert_no_server_path, authorization, fails, succeeds};
+use crate::fixture::{Options, Server, assert_no_server_path, eventually, fails, succeeds};
 
 type Corruption = fn(&Path);
 
@@ -31,23 +31,58 @@ const CORRUPTIONS: &[(&str, Corruption)] = &[
         fs::remove_dir_all(path).unwrap();
         fs::create_dir(path).unwrap();
     }),
-    ("a file", |path| {
-        fs::remove_dir_all(path).unwrap();
-        fs::write(path, "").unwrap();
-    }),
-    ("a dangling symlink", |path| {
-        fs::remove_dir_all(path).unwrap();
-        symlink("/nowhere/at/all", path).unwrap();
-    }),
+    ("no directory", |path| fs::remove_dir_all(path).unwrap()),
+    ("corrupt packs", |path| corrupt_files(path, "pack")),
+    ("corrupt indexes", |path| corrupt_files(path, "idx")),
 ];
 
+/// Overwrites all packs or indexes, except for their checksums.
+fn corrupt_files(repository: &Path, extension: &str) {
+    for entry in fs::read_dir(repository.join("objects/pack")).unwrap() {
+        let file = entry.unwrap().path();
+        if file.extension().unwrap() == extension {
+            let mut content = fs::read(&file).unwrap();
+            let checksums = content.len() - 40;
+            content[12..checksums].fill(0);
+            fs::remove_file(&file).unwrap();
+            fs::write(&file, content).unwrap();
+        }
+    }
+}
+
 #[test]
-fn repository_corrupt_at_startup_does_not_affect_the_others() {
+fn repository_is_repaired_from_the_log() {
     let mut server = Server::start();
-    // Startup would recover from this one by resetting the branch.
-    let corruptions =
-        CORRUPTIONS.iter().filter(|(case, _)| !case.ends_with("commit that is missing"));
-    for (case, corrupt) in corruptions {
+    let commit = server.git().clone_of("default").push_file("default/a.conf", "a\n");
+    for (case, corrupt) in CORRUPTIONS {
+        server.stop();
+        corrupt(&server.repository("default"));
+        server = server.start_again(Options::default());
+        assert_recovered(&server, case);
+        assert_eq!(server.git().clone_of("default").rev("HEAD"), commit, "{case}");
+        server.fsck("default");
+    }
+    assert_works(&server, "default");
+}
+
+#[test]
+fn repository_that_cannot_be_repaired_does_not_affect_the_others() {
+    let mut server = Server::start();
+    // The new log lacks the packs, as does one that has been compacted.
+    server.recover(|_| ());
+    let cases: [(&str, Corruption); 4] = [
+        ("a file", |path| {
+            fs::remove_dir_all(path).unwrap();
+            fs::write(path, "").unwrap();
+        }),
+        ("without objects", |path| fs::remove_dir_all(path.join("objects")).unwrap()),
+        ("corrupt packs", |path| corrupt_files(path, "pack")),
+        ("a dangling symlink", |path| {
+            fs::remove_dir_all(path).unwrap();
+            symlink("/nowhere/at/all", path).unwrap();
+        }),
+    ];
+    for (case, corrupt) in cases {
         server.stop();
         let logged = server.log().len();
         let saved = SavedRepository::create(&server);
@@ -57,82 +92,30 @@ fn repository_corrupt_at_startup_does_not_affect_the_others() {
         // Requests do not log the error again.
         assert_eq!(errors(&server.log()[logged..]), 1, "{case}: {}", &server.log()[logged..]);
         saved.restore();
+        reload(&mut server);
         assert_recovered(&server, case);
-        assert_eq!(server.log()[logged..].matches("is readable again").count(), 1, "{case}");
     }
     assert_works(&server, "default");
 }
 
 #[test]
-fn corruption_at_runtime_is_reported_on_reload() {
+fn running_server_sends_no_wrong_data_from_a_corrupt_repository() {
     let mut server = Server::start();
     for (case, corrupt) in CORRUPTIONS {
-        let logged = server.log().len();
-        let saved = SavedRepository::create(&server);
-        corrupt(&saved.path);
-        reload(&mut server);
-        assert_broken(&server, case);
-        assert_eq!(errors(&server.log()[logged..]), 1, "{case}: {}", &server.log()[logged..]);
-        reload(&mut server);
-        assert_eq!(errors(&server.log()[logged..]), 2, "{case}: {}", &server.log()[logged..]);
-        saved.restore();
-        assert_recovered(&server, case);
-        reload(&mut server);
-        assert_recovered(&server, case);
-    }
-    assert_works(&server, "default");
-}
-
-#[test]
-fn repaired_repository_is_served_without_a_reload() {
-    let server = Server::start();
-    for (case, corrupt) in CORRUPTIONS {
-        let saved = SavedRepository::create(&server);
-        corrupt(&saved.path);
-        // The server may respond from memory, but must not send wrong data.
+        corrupt(&server.repository("default"));
+        // The server may respond from memory.
         for path in ["boot/default/ecelerity.conf", "info/refs?service=git-upload-pack"] {
             let reply = server.curl(&format!("/config/default/{path}")).send();
             let is_correct = reply.text().contains("ecelerity.conf: the mail server")
                 || reply.text().contains("refs/heads/boot");
-            assert!(reply.status == 500 || reply.status == 200 && is_correct, "{case}: {reply:?}");
+            assert!(reply.status >= 500 || reply.status == 200 && is_correct, "{case}: {reply:?}");
         }
         assert_eq!(server.curl("/config/global/boot/").send().status, 200, "{case}");
-        saved.restore();
+        reload(&mut server);
         assert_recovered(&server, case);
+        server.fsck("default");
     }
     assert_works(&server, "default");
-}
-
-/// Opening a repository removes crash leftovers, so concurrent opens would remove each other's files.
-#[test]
-fn repaired_repository_is_opened_only_once() {
-    let mut server = Server::start();
-    let saved = SavedRepository::create(&server);
-    // With this many branches, opening takes a while.
-    let heads = saved.intact.join("refs/heads");
-    for number in 0..3000 {
-        fs::copy(heads.join("boot"), heads.join(number.to_string())).unwrap();
-    }
-    fs::remove_file(saved.path.join("HEAD")).unwrap();
-    reload(&mut server);
-    let git = server.git();
-    let stderr = fails(git.run(&["clone", &git.url("default"), "x"]));
-    assert!(
-        stderr
-            .contains("remote: error: the server cannot read the repository of subcluster default"),
-        "{stderr}"
-    );
-    assert_no_server_path(&server.root, stderr.as_bytes());
-    assert_works(&server, "global");
-    saved.restore();
-    let mut clients: Vec<Raw> = (0..32).map(|_| Raw::connect(&server)).collect();
-    let authorization = authorization(&server, "admin");
-    let request = format!("GET /config/default/boot/ HTTP/1.1\r\nHost: x\r\n{authorization}\r\n");
-    clients.iter_mut().for_each(|raw| raw.send(&request));
-    for raw in &mut clients {
-        assert_eq!(raw.reply().unwrap().status, 200);
-    }
-    assert_eq!(server.log().matches("is readable again").count(), 1, "{}", server.log());
 }
 
 #[test]
@@ -147,9 +130,7 @@ fn subversion_repository_is_reported_and_left_untouched() {
     fs::write(repository.join("format"), "5\n").unwrap();
     let mut server = server.start_again(Options::default());
     assert_broken(&server, "Subversion");
-    let expected = "contains a Subversion repository from the original ecconfigd (other subclusters are still served); \
-         move it away and run `systemctl restart ecconfigd`, which recreates global and default";
-    assert!(server.log().contains(expected), "{}", server.log());
+    assert!(server.log().contains("contains a Subversion repository"), "{}", server.log());
     assert!(repository.join("format").exists() && !repository.join("objects").exists());
     fs::rename(&repository, server.root.join("away")).unwrap();
     server = server.restart();
@@ -171,6 +152,7 @@ fn repository_without_read_permission_is_reported() {
     assert_broken(&server, "without permission");
     assert!(server.log().contains("Permission denied"), "{}", server.log());
     allow(0o755);
+    server.signal(Signal::SIGHUP);
     assert_recovered(&server, "without permission");
 }
 
@@ -215,20 +197,20 @@ fn assert_broken(server: &Server, case: &str) {
         let expected = "the server cannot read the repository of subcluster default";
         assert!(reply.status == 503 && reply.text().contains(expected), "{case} {path}: {reply:?}");
     }
-    let ready = server.curl_anonymous("/readyz").send();
-    assert_eq!((ready.status, ready.text().as_str()), (200, ONE_UNREADABLE), "{case}");
+    let git = server.git();
+    assert_no_server_path(&server.root, fails(git.run(&["clone", &git.url("default")])).as_bytes());
+    let ready = server.curl_anonymous("/readyz").send().text();
+    assert!(ready.contains("1 repository cannot be read"), "{case}: {ready}");
     assert_eq!(server.curl("/config/global/boot/").send().status, 200, "{case}");
 }
 
-const ONE_UNREADABLE: &str = "ok, but 1 repository cannot be read\n";
-
 #[track_caller]
 fn assert_recovered(server: &Server, case: &str) {
+    eventually(case, || server.curl_anonymous("/readyz").send().text() == "ok\n");
     for path in ["boot/default/ecelerity.conf", "info/refs?service=git-upload-pack"] {
         let reply = server.curl(&format!("/config/default/{path}")).send();
         assert_eq!(reply.status, 200, "{case}: {reply:?}");
     }
-    assert_eq!(server.curl_anonymous("/readyz").send().text(), "ok\n", "{case}");
 }
 
 #[track_caller]
@@ -242,6 +224,7 @@ fn assert_works(server: &Server, subcluster: &str) {
 fn unreadable_settings_at_startup_disable_the_shared_password() {
     let mut server = Server::start();
     server.git().clone_of("global").push_file("ecconfigd.conf", "shared_node_password = off\n");
+    server.recover(|_| ());
     server.stop();
     fs::remove_dir_all(server.repository("global").join("objects")).unwrap();
     let server = server.start_again(Options::default());

@@ -10,6 +10,7 @@ use ecconfigd_base::skip::skip_test;
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::statvfs::statvfs;
 
+use crate::fixture::machine::Machine;
 use crate::fixture::post::{lines, post, request_type};
 use crate::fixture::{
     Options, Server, assert_no_server_path, ecconfigd, eventually, fails, scratch_dir, succeeds,
@@ -143,6 +144,40 @@ fn server_starts_and_serves_requests_on_a_full_disk() {
         free_space(&server);
         server.git().clone_of("default").push_file("default/a.conf", "b\n");
     });
+}
+
+#[test]
+fn rollout_can_be_aborted_on_a_full_disk() {
+    with_small_disk(|server| {
+        let clone = server.git().clone_of("default");
+        clone.push_file("a.conf", "good\n");
+        server.git().clone_of("global").push_file("ecconfigd.conf", "rollout { bake = 600 }\n");
+        let node = Machine::of(&server);
+        node.ok("pull");
+        clone.push_file("a.conf", "bad\n");
+        node.ok("pull");
+        assert_eq!(node.read("a.conf"), "bad\n");
+        fill(&server, 0);
+        node.ok("rollout abort");
+        node.warns("pull");
+        assert_eq!(node.read("a.conf"), "good\n");
+    });
+}
+
+#[test]
+fn large_repository_accepts_only_boot_running_and_deletions() {
+    let server = Server::start();
+    let clone = server.git().clone_of("default");
+    succeeds(clone.git(&["push", "origin", "boot:topic"]));
+    // A sparse file takes no space.
+    let large = File::create(server.repository("default").join("objects/pack/large")).unwrap();
+    large.set_len(2 << 30).unwrap();
+    clone.push_file("a.conf", "a\n");
+    for target in ["boot:topic", "boot:refs/tags/one"] {
+        let printed = fails(clone.git(&["push", "origin", target]));
+        assert!(printed.contains("the repository exceeds 2 GiB"), "{printed}");
+    }
+    succeeds(clone.git(&["push", "origin", "boot:running", ":topic"]));
 }
 
 #[test]

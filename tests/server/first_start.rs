@@ -252,7 +252,7 @@ fn assert_is_complete(server: &Server) {
     found.retain(|name| name != "logins");
     assert_eq!(found, STATE);
     assert_eq!(names(&server.state("apache")), ["server.crt", "server.key"]);
-    assert_eq!(names(&server.state("repo")), [".inbox", "default", "global"]);
+    assert_eq!(names(&server.state("repo")), ["default", "global"]);
     assert_eq!(names(&server.state("tmp")), Vec::<String>::new());
     for path in ["", "apache"] {
         assert_eq!(mode_of(&server.state(path)), 0o755, "{path}");

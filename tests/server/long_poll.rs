@@ -78,8 +78,7 @@ fn long_poll_fails_when_its_subcluster_is_removed() {
     let server = Server::start();
     assert_eq!(server.curl("/subclusters/west").method("PUT").status, 201);
     let mut waiting = LongPoll::start(&server, "?name=west");
-    std::fs::remove_dir_all(server.repository("west")).unwrap();
-    server.signal(Signal::SIGHUP);
+    assert!(server.curl("/subclusters/west").method("DELETE").status < 300);
     let reply = waiting.response();
     assert_eq!((reply.status, &*reply.text()), (404, "subcluster \"west\" does not exist\n"));
 }

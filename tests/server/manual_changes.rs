@@ -1,11 +1,11 @@
-//! Administrators can run git directly on the repositories while the server is running.
+//! Administrators can run git directly on the repositories, but that changes no branch.
 
 use std::fs;
 use std::process::{Command, Output};
 
 use nix::sys::signal::Signal;
 
-use crate::fixture::{Options, Server, fails, succeeds};
+use crate::fixture::{Options, Server, eventually, succeeds};
 
 fn run_git(server: &Server, arguments: &[&str]) -> Output {
     let path = server.state("repo/default");
@@ -22,7 +22,7 @@ fn repositories_with_invalid_names_are_logged() {
             .status();
         assert!(copy.unwrap().success());
     }
-    server.signal(Signal::SIGHUP);
+    let server = server.restart();
     for name in ["UPPER", "dot.git"] {
         server.wait_for_log(&format!("\"{name}\" is not a valid subcluster name"));
     }
@@ -42,33 +42,6 @@ fn manual_gc_does_not_disturb_readers_or_writers() {
         assert_eq!(first.status, 200, "{first:?}");
     }
     server.fsck("default");
-}
-
-#[test]
-fn manual_commit_is_served_after_a_reload() {
-    let mut server = Server::start();
-    let tree = succeeds(run_git(&server, &["rev-parse", "boot^{tree}"]));
-    let commit = succeeds(run_git(
-        &server,
-        &[
-            "-c",
-            "user.name=Editor",
-            "-c",
-            "user.email=editor@example.com",
-            "commit-tree",
-            tree.trim(),
-            "-p",
-            "boot",
-            "-m",
-            "Manual commit",
-        ],
-    ));
-    succeeds(run_git(&server, &["update-ref", "refs/heads/boot", commit.trim()]));
-    server.signal(Signal::SIGHUP);
-    server.wait_for("READY=1");
-    let reply = server.curl("/config/default/boot/").send();
-    assert_eq!(reply.header("x-config-revision"), Some("2"));
-    assert_eq!(server.git().clone_of("default").rev("HEAD"), commit.trim());
 }
 
 #[test]
@@ -129,21 +102,25 @@ fn commit_manually(server: &Server) -> String {
 }
 
 #[test]
-fn push_after_a_manual_commit_is_rejected_until_the_client_fetches() {
+fn manual_commit_is_set_aside_with_an_alert() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
-    let commit = commit_manually(&server);
-    clone.write("default/a.conf", "a\n");
-    clone.commit("Mine");
-    let output = fails(clone.git(&["push"]));
-    assert!(output.contains("(fetch first)"), "{output}");
-    succeeds(clone.git(&["pull", "--quiet", "--rebase"]));
-    assert_eq!(clone.rev("HEAD~1"), commit);
-    succeeds(clone.git(&["push", "--quiet"]));
+    let manual = commit_manually(&server);
+    let pushed = clone.push_file("default/a.conf", "a\n");
+    assert_eq!(server.bare("default", &["rev-parse", "boot"]).trim(), pushed);
+
+    let bundle = server.state(&format!("set-aside/default-{manual:.7}.bundle"));
+    server.wait_for_log(&format!("git clone --branch boot {}", bundle.display()));
+    succeeds(clone.git(&["fetch", bundle.to_str().unwrap(), "boot"]));
+    assert_eq!(clone.rev("FETCH_HEAD"), manual);
+    let ready = || server.curl_anonymous("/readyz").send().text();
+    eventually("there is an alert", || ready().contains("were set aside"));
+    fs::remove_file(bundle).unwrap();
+    eventually("the alert ends", || ready() == "ok\n");
 }
 
 #[test]
-fn branch_with_a_missing_target_is_ignored_and_logged() {
+fn branch_with_a_missing_target_is_removed_and_logged() {
     let mut server = Server::start();
     let broken = server.state("repo/default/refs/heads/broken");
     std::fs::write(broken, "0123456789abcdef0123456789abcdef01234567\n").unwrap();
@@ -151,7 +128,7 @@ fn branch_with_a_missing_target_is_ignored_and_logged() {
     server.wait_for("READY=1");
     let refs = succeeds(server.git().run(&["ls-remote", &server.git().url("default")]));
     assert!(refs.contains("refs/heads/boot") && !refs.contains("broken"), "{refs}");
-    assert!(server.log().contains("ignoring refs/heads/broken in subcluster default"));
+    assert!(server.log().contains("was damaged (refs/heads/broken)"));
 }
 
 #[test]

@@ -4,9 +4,6 @@ use std::fs;
 
 use crate::fixture::{Options, Server, eventually, succeeds};
 
-/// While this file exists, a torn copy of the repository does not fall back to an older revision.
-const REPAIR_MARKER: &str = "ecconfigd-damaged/repair-unfinished";
-
 enum Lost {
     Ref,
     Pack,
@@ -60,7 +57,6 @@ fn simulate_power_loss(branch: &str, lost: &[Lost]) -> bool {
     assert_eq!(server.bare("default", &["rev-parse", branch]).trim(), commit);
     push(&server, "later");
     assert!(other_pack.iter().all(|file| !file.exists()));
-    assert!(!repository.join(REPAIR_MARKER).exists());
     server.fsck("default");
     true
 }
@@ -82,65 +78,4 @@ fn commit_with_an_empty_ref_and_pack_is_replayed() {
 #[test]
 fn empty_pack_that_is_not_replayed_is_moved_aside() {
     assert!((0..20).any(|_| simulate_power_loss("boot", &[Lost::OtherPack])));
-}
-
-/// Returns false if a checkpoint happened before the kill, in which case no replay starts a repair.
-fn restart_after_a_failed_repair() -> bool {
-    let mut server = Server::start();
-    let repository = server.repository("default");
-    let packs = || {
-        fs::read_dir(repository.join("objects/pack")).unwrap().map(|entry| entry.unwrap().path())
-    };
-    let older = Vec::from_iter(packs());
-    server.git().clone_of("default").push_file("default/a.conf", "before\n");
-    let pack = packs().find(|file| !older.contains(file)).unwrap().with_extension("pack");
-    server = server.restart();
-    let checkpoints_before = count_checkpoints(&server, "boot");
-    let commit = server.git().clone_of("default").push_file("default/a.conf", "after\n");
-    server.kill();
-    if count_checkpoints(&server, "boot") > checkpoints_before {
-        return false;
-    }
-    let intact = fs::read(&pack).unwrap();
-    let index = fs::read(pack.with_extension("idx")).unwrap();
-    fs::remove_file(&pack).unwrap();
-    fs::write(&pack, &intact[..intact.len() - 1]).unwrap();
-    let unsynced =
-        packs().filter(|file| !older.contains(file) && file.file_stem() != pack.file_stem());
-    for newest in Vec::from_iter(unsynced) {
-        fs::remove_file(&newest).unwrap();
-        fs::write(newest, "").unwrap();
-    }
-
-    let mut server = server.start_again(Options::default());
-    eventually("the repair fails", || server.log().contains("cannot fetch the missing objects"));
-    server.kill();
-    let mut server = server.start_again(Options::default());
-    assert!(!server.log().contains("reset refs/heads/boot"), "{}", server.log());
-    assert_eq!(server.curl("/config/default/boot/").send().status, 503);
-    eventually("the error names the cause", || server.log().contains("were in corrupt files"));
-
-    // The first attempt to restore the pack leaves it unreadable. Permissions would not stop root.
-    server.kill();
-    std::os::unix::fs::symlink(&pack, &pack).unwrap();
-    let mut server = server.start_again(Options::default());
-    eventually("the repair fails again", || server.log().contains("symbolic links"));
-    assert!(!server.log().contains("cannot replay"), "{}", server.log());
-
-    // As the error advises.
-    server.kill();
-    fs::remove_file(&pack).unwrap();
-    fs::write(&pack, intact).unwrap();
-    fs::write(pack.with_extension("idx"), index).unwrap();
-    let server = server.start_again(Options::default());
-    let file = "/config/default/boot/default/a.conf";
-    eventually("the commit is served again", || server.curl(file).send().text() == "after\n");
-    assert_eq!(server.bare("default", &["rev-parse", "boot"]).trim(), commit);
-    assert!(!repository.join(REPAIR_MARKER).exists());
-    true
-}
-
-#[test]
-fn references_are_not_reset_after_a_corrupt_pack_was_moved_aside() {
-    assert!((0..20).any(|_| restart_after_a_failed_repair()));
 }

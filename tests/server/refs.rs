@@ -6,6 +6,7 @@ use std::process::Output;
 use std::thread;
 use std::time::Duration;
 
+use crate::fixture::first_start::without_new_site;
 use crate::fixture::{Clone, Server, fails, succeeds};
 
 #[test]
@@ -157,7 +158,7 @@ fn only_branches_and_tags_can_be_pushed() {
 
 #[test]
 fn ambiguous_ref_names_are_rejected() {
-    let (server, clone) = server_and_clone();
+    let (mut server, clone) = server_and_clone();
     let id = clone.rev("boot");
     for name in [
         "refs/tags/boot",
@@ -175,8 +176,7 @@ fn ambiguous_ref_names_are_rejected() {
     }
     assert_eq!(refs(&server), ["heads/boot"]);
     // Such a ref that root has created can be deleted.
-    server.bare("default", &["update-ref", "refs/tags/boot", &id]);
-    let server = server.restart();
+    server.recover(|server| _ = server.bare("default", &["update-ref", "refs/tags/boot", &id]));
     assert_eq!(refs(&server), ["heads/boot", "tags/boot"]);
     let clone = server.git().clone_of("default");
     succeeds(push(&clone, &[":refs/tags/boot"]));
@@ -440,7 +440,7 @@ fn merge_is_one_revision() {
     succeeds(clone.git(&["merge", "--quiet", "--no-edit", "topic"]));
     succeeds(clone.git(&["push", "--quiet"]));
     assert_eq!(server.revision("default"), 3);
-    assert!(!server.log().contains(" WARN "), "{}", server.log());
+    assert!(!without_new_site(&server.log()).contains(" WARN "), "{}", server.log());
     assert_eq!(server.git().clone_of("default").rev("boot"), clone.rev("boot"));
 }
 

@@ -277,7 +277,7 @@ fn only_readers_of_secrets_see_whether_a_proposal_changes_a_plaintext() {
 
 #[test]
 fn age_files_are_ordinary_until_the_first_key() {
-    let server = Server::start();
+    let mut server = Server::start();
     let clone = server.git().clone_of("default");
     clone.write("old.age", "one");
     server.commit_unchecked("default", &clone);
@@ -390,7 +390,7 @@ fn keys_survive_a_deletion_and_a_restore_from_backup() {
 }
 
 #[test]
-fn lost_keys_are_restored_by_appending_a_copy_and_no_backup_is_replaced_meanwhile() {
+fn lost_keys_are_restored_from_a_copy_and_no_backup_is_replaced_meanwhile() {
     let mut server = Server::start();
     let key = create_key(server.curl(KEYS), None);
     let commit = server.git().clone_of("default").push_file("a.age", encrypt(&key, "kept"));
@@ -405,14 +405,9 @@ fn lost_keys_are_restored_by_appending_a_copy_and_no_backup_is_replaced_meanwhil
     assert!(fails(server.ecconfigd(&["verify"], "")).contains("secret-keys is damaged"));
 
     fs::remove_dir_all(server.state("cluster")).unwrap();
-    let mut server = server.start_again(Options::default());
-    let newer = create_key(server.curl("/subclusters/global/secret-keys"), None);
-    server.stop();
-    fs::write(&file, fs::read_to_string(&file).unwrap() + &copy).unwrap();
-    // The log still knows this server by its first key.
-    fs::remove_dir_all(server.state("apache")).unwrap();
+    succeeds(server.ecconfigd(&["recover", "--force-new-cluster"], ""));
+    fs::write(&file, copy).unwrap();
     let server = server.start_again(Options::default());
     assert_eq!(read_secret(server.curl(SECRETS), &commit, "a"), "kept");
     create_key(server.curl(KEYS), Some(&key));
-    assert!(private_key(&server.root, &newer).is_some());
 }

@@ -211,7 +211,7 @@ fn corrupt_and_missing_segments_are_rebuilt() {
 
 #[test]
 fn segments_stay_valid_after_a_manual_history_rewrite() {
-    let server = Server::start();
+    let mut server = Server::start();
     let writer = server.git().clone_of("default");
     let old = server.git().clone_with("default", &["--mirror"]);
     for number in 0..3 {
@@ -220,10 +220,11 @@ fn segments_stay_valid_after_a_manual_history_rewrite() {
     succeeds(writer.git(&["push", "--quiet", "origin", "HEAD:refs/heads/topic"]));
     check(&server.git().clone_with("default", &["--mirror"]), &server);
     succeeds(writer.git(&["push", "--quiet", "origin", ":refs/heads/topic"]));
-    server.bare("default", &["update-ref", "refs/heads/boot", "boot~2"]);
-    server.bare("default", &["reflog", "expire", "--expire=now", "--all"]);
-    server.bare("default", &["gc", "--quiet", "--prune=now"]);
-    let server = server.restart();
+    server.recover(|server| {
+        server.bare("default", &["update-ref", "refs/heads/boot", "boot~2"]);
+        server.bare("default", &["reflog", "expire", "--expire=now", "--all"]);
+        server.bare("default", &["gc", "--quiet", "--prune=now"]);
+    });
     assert_eq!(server.revision("default"), 2);
     check(&server.git().clone_with("default", &["--mirror"]), &server);
     update(&old, &server);
@@ -282,6 +283,7 @@ fn waiting_for_a_shared_pack_does_not_block_other_clients() {
     let tree = succeeds(tree);
     let commit = server.bare("default", &["commit-tree", "-m", "Held", tree.trim()]);
     server.bare("default", &["update-ref", "refs/heads/held", commit.trim()]);
+    succeeds(server.ecconfigd(&["recover", "--force-new-cluster"], ""));
     // Reading this object blocks until something is written into the pipe.
     let object = server.object("default", blob.trim());
     let aside = server.state("aside");

@@ -97,13 +97,12 @@ fn last_valid_version_applies_with_a_warning_until_the_file_is_fixed() {
     );
     global.write(FILE, rules);
     server.commit_unchecked("global", &global);
-    server.wait_for_log("global/ecconfigd.conf is valid again");
     eventually("the server is ready", || server.curl_anonymous("/readyz").send().text() == "ok\n");
 }
 
 #[test]
 fn invalid_version_cannot_be_extended_restored_or_given_a_new_fallback() {
-    let server = Server::start();
+    let mut server = Server::start();
     let global = server.git().clone_of("global");
     global.write(FILE, TYPO);
     server.commit_unchecked("global", &global);
@@ -113,6 +112,7 @@ fn invalid_version_cannot_be_extended_restored_or_given_a_new_fallback() {
     global.commit("Valid");
     assert!(rejected(&global, FILE, TYPO).contains("alow"), "the commit in between would apply");
     succeeds(global.git(&["push"]));
+    server.wait_for_log("global/ecconfigd.conf is valid again");
     assert!(
         rejected(&global, FILE, TYPO).contains("alow"),
         "must be rejected even though these files were live before"
@@ -121,7 +121,7 @@ fn invalid_version_cannot_be_extended_restored_or_given_a_new_fallback() {
 
 #[test]
 fn without_a_valid_version_only_a_repair_is_accepted() {
-    let server = Server::start();
+    let mut server = Server::start();
     let global = server.git().clone_of("global");
     let clone = server.git().clone_of("default");
     global.write(FILE, format!("rollout {{ freeze = yes }}\n{TYPO}"));

@@ -7,6 +7,7 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
 
+use crate::fixture::first_start::without_new_site;
 use crate::fixture::{Server, ecconfigd, run_with_input, scratch_dir, succeeds};
 
 const PASSWORD: &str = "four unrelated words here\n";
@@ -75,7 +76,6 @@ fn usage_errors() {
         "notify",
         "users set-role admin operator",
         "token --node mta1 --expires 1",
-        "recover",
     ];
     insta::assert_snapshot!(errors(root.path(), &lines, ""));
 }
@@ -124,7 +124,7 @@ fn server_errors() {
     let address = server.address.to_string();
     let listen = format!("--listen {address}");
     let ping = format!("ping --listen {address}");
-    let mut text = errors(empty.path(), &["ping", &listen], "");
+    let mut text = without_new_site(&errors(empty.path(), &["ping", &listen], ""));
     text += &errors(&server.root, &["--listen 127.0.0.1:0", "check west", "notify test chat"], "");
     text = text.replace(&format!("process {}", server.pid()), "process [PID]");
     server.stop();

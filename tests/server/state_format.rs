@@ -118,6 +118,7 @@ fn hint_for_an_older_state_directory_starts_a_server_with_its_repositories() {
 fn format_is_known_without_the_cluster_directory_and_in_an_unpacked_backup() {
     let server = stopped_server();
     fs::remove_dir_all(server.state("cluster")).unwrap();
+    succeeds(server.ecconfigd(&["recover", "--force-new-cluster"], ""));
     let mut server = server.start_again(Options::default());
     assert!(server.stop().success());
 

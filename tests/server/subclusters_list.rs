@@ -106,8 +106,8 @@ fn any_account_may_poll_but_anonymous_clients_may_not() {
 fn an_empty_repository_has_no_revision() {
     let mut server = Server::start();
     let path = server.repository("west");
-    succeeds(server.git().run(&["init", "--quiet", "--bare", path.to_str().unwrap()]));
-    reload(&mut server);
+    let init = ["init", "--quiet", "--bare", path.to_str().unwrap()];
+    server.recover(|server| _ = succeeds(server.git().run(&init)));
     let west = json!([
         {"name": "west", "revision": null, "commit": null, "running": null, "conflict": false},
     ]);
@@ -117,9 +117,10 @@ fn an_empty_repository_has_no_revision() {
 #[test]
 fn unreadable_subcluster_is_listed_with_an_error_until_it_is_repaired() {
     let mut server = Server::start();
-    let head = server.repository("default").join("HEAD");
-    let content = fs::read(&head).unwrap();
-    fs::remove_file(&head).unwrap();
+    // The new log lacks the packs, so it cannot repair the repository.
+    server.recover(|_| ());
+    let away = server.root.join("away");
+    fs::rename(server.repository("default"), &away).unwrap();
     reload(&mut server);
     let expected = "the server cannot read the repository of subcluster default";
     let all = poll(&server, "").json();
@@ -129,12 +130,11 @@ fn unreadable_subcluster_is_listed_with_an_error_until_it_is_repaired() {
     );
     assert_eq!((&all[1]["revision"], &all[1]["error"]), (&json!(1), &Value::Null));
     assert_eq!(poll(&server, "?name=default").json(), json!([all[0]]));
-    fs::write(&head, content).unwrap();
-    // One request triggers the reopening, and a later one sees the result.
+    fs::rename(away, server.repository("default")).unwrap();
     eventually("the repaired subcluster is listed", || {
         poll(&server, "?name=default").json()[0]["revision"] == 1
     });
-    assert_eq!(server.log().matches("is readable again").count(), 1);
+    server.wait_for_log("default agrees with the replication log again");
 }
 
 #[test]

@@ -12,19 +12,6 @@ use crate::fixture::{Options, Server, eventually};
 const WATCHDOG: Duration = Duration::from_millis(400);
 
 #[test]
-fn status_includes_subclusters_found_by_a_reload() {
-    let mut server = Server::start();
-    let copied = std::process::Command::new("cp")
-        .arg("-r")
-        .args([server.state("repo/default"), server.state("repo/west")])
-        .status();
-    assert!(copied.unwrap().success());
-    server.signal(Signal::SIGHUP);
-    assert!(server.wait_for("READY=1").contains("3 subclusters"));
-    assert_eq!(server.curl("/config/west/boot/").send().status, 200);
-}
-
-#[test]
 fn watchdog_is_not_reset_unless_enabled() {
     let server = Server::start();
     assert_eq!(server.next_notification(WATCHDOG * 2), None);

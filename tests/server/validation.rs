@@ -1,9 +1,7 @@
 //! Validation of pushes: how errors are reported, and how they can be overridden.
 
 use std::fs;
-use std::process::Command;
 
-use nix::sys::signal::Signal;
 use serde_json::json;
 
 use crate::fixture::post::{packets, post, push_body, request_type};
@@ -266,7 +264,7 @@ fn edits_are_validated_as_the_subclusters_read_them() {
 
 #[test]
 fn manually_committed_invalid_settings_have_no_effect() {
-    let server = Server::start();
+    let mut server = Server::start();
     let global = server.git().clone_of("global");
     let clone = server.git().clone_of("default");
     let broken = "validation { errors = off warnings = of }\n";
@@ -296,22 +294,6 @@ fn copy_is_rejected_over_a_subcluster_and_only_logged_with_history() {
     assert_eq!(server.revision("west"), 1);
     assert_eq!(copy("east", true).status, 201);
     assert!(server.log().contains("new subcluster east has validation problems"));
-}
-
-#[test]
-fn errors_in_a_manual_ref_update_are_logged() {
-    let mut server = Server::start();
-    let clone = server.git().clone_of("default");
-    clone.write("default/listener.conf", UNCLOSED);
-    clone.commit("A listener");
-    succeeds(clone.git(&["push", "origin", "boot:topic"]));
-    let mut by_hand = Command::new("git");
-    by_hand.arg("--git-dir").arg(server.repository("default"));
-    succeeds(by_hand.args(["update-ref", "refs/heads/boot", "topic"]).output().unwrap());
-    server.signal(Signal::SIGHUP);
-    server.wait_for("READY=1");
-    assert_eq!(server.revision("default"), 2);
-    server.wait_for_log(&format!("files added manually to subcluster default: {FIRST_ERROR}"));
 }
 
 #[test]

@@ -73,7 +73,7 @@ impl fmt::Display for Release {
 /// The release that the servers want one node to run.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct Assignment {
-    /// Identifies the replicated log. It changes when the servers are restored from a backup.
+    /// Changes when the servers have lost part of their history, as after a restore. Each subcluster has its own.
     pub epoch: u64,
     /// Orders a node's assignments within one epoch and subcluster.
     pub generation: u64,

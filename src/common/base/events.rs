@@ -23,10 +23,10 @@ pub const CONNECTION_LIMIT: &str = "b08b06561c80490eb90603647e6eda33";
 pub const CERTIFICATE_RENEWED: &str = "e3f8b4fba9474ac89613b57e0ee2db3c";
 /// A certificate that the operator installed is about to expire.
 pub const CERTIFICATE_EXPIRING: &str = "24419b4599b64164a2009bd5c98ddd56";
-/// A repository cannot be read.
+/// A repository is missing or damaged, and cannot be repaired.
 pub const REPOSITORY_UNREADABLE: &str = "7ca6e12a0458450f9b66159d8a070c14";
-/// A repository was restored without its latest revisions.
-pub const REVISIONS_MISSING: &str = "73416fdcf95c4d8394c9114e71f60fa8";
+/// A server has lost acknowledged changes, or had changes that the log lacks.
+pub const HISTORY_DIFFERS: &str = "0b9e54c1d7a3462f8e15c6a2f47d90b3";
 /// A subcluster is in CONFLICT.
 pub const CONFLICT: &str = "f991f75b8e0440b48b5edd37c0a55bdf";
 /// A subcluster is no longer in CONFLICT.

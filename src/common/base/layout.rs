@@ -45,12 +45,17 @@ impl Layout {
         self.state().join("removed")
     }
 
+    /// Commits and logs that differed from the replicated log, until somebody deletes them: `/var/ecconfigd/set-aside`.
+    pub fn set_aside(&self) -> PathBuf {
+        self.state().join("set-aside")
+    }
+
     /// The key and certificate, stored where the original's Apache kept them: `/var/ecconfigd/apache`.
     pub fn certificates(&self) -> PathBuf {
         self.state().join("apache")
     }
 
-    /// A copy of the accounts, which seeds a new log: `/var/ecconfigd/accounts`.
+    /// A copy of the accounts, for the first start and for `recover`: `/var/ecconfigd/accounts`.
     pub fn accounts(&self) -> PathBuf {
         self.state().join("accounts")
     }
@@ -80,7 +85,7 @@ impl Layout {
         self.state().join("nodes")
     }
 
-    /// A copy of the node keys and API token hashes, which seeds a new log: `/var/ecconfigd/node-keys`.
+    /// A copy of the node keys and API token hashes, for `recover`: `/var/ecconfigd/node-keys`.
     pub fn node_keys(&self) -> PathBuf {
         self.state().join("node-keys")
     }
@@ -113,6 +118,11 @@ impl Layout {
     /// The member list received when this server joined: `/var/ecconfigd/cluster/introduction`.
     pub fn introduction(&self) -> PathBuf {
         self.cluster().join("introduction")
+    }
+
+    /// Exists if a majority has another history than this log: `/var/ecconfigd/cluster/outvoted`.
+    pub fn outvoted(&self) -> PathBuf {
+        self.cluster().join("outvoted")
     }
 
     /// A copy of the member list that survives the loss of [`Layout::cluster`]: `/var/ecconfigd/cluster-members`.

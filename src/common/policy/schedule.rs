@@ -43,6 +43,8 @@ pub fn check_time(at: i64, now: i64) -> Result<(), ScheduleTimeError> {
 pub struct ScheduleFacts {
     /// When the change is due.
     pub at: i64,
+    /// Whether the servers have lost part of their history since it was scheduled.
+    pub is_from_before_loss: bool,
     /// Whether the author's credential is still valid, and may still commit to the subclusters.
     pub is_authorized: bool,
     /// Whether a change that it builds on is still pending.
@@ -74,6 +76,8 @@ pub enum ScheduleDecision {
 pub enum CancelReason {
     #[error("the servers could not deploy it within {} minutes of its time", GRACE_PERIOD / 60)]
     Missed,
+    #[error("the servers were restored or reverted, and may have lost its cancellation")]
+    HistoryLost,
     #[error("the password or token that scheduled it is no longer valid for this change")]
     Unauthorized,
     #[error("{0}")]
@@ -87,10 +91,13 @@ pub enum CancelReason {
 }
 
 impl ScheduleFacts {
-    /// Nothing is cancelled early, because a conflict can be reverted and an approval can still arrive.
+    /// Only a loss cancels a change early, because a conflict can be reverted and an approval can still arrive.
     pub fn decide(&self, now: i64) -> ScheduleDecision {
         use ScheduleDecision::{Cancel, Deploy, Wait};
 
+        if self.is_from_before_loss {
+            return Cancel(CancelReason::HistoryLost);
+        }
         if now < self.at {
             return Wait;
         }
@@ -178,6 +185,7 @@ mod tests {
     fn ready() -> ScheduleFacts {
         ScheduleFacts {
             at: AT,
+            is_from_before_loss: false,
             is_authorized: true,
             has_pending_predecessor: false,
             conflict: None,

@@ -125,7 +125,7 @@ const NETWORKS: ListOf<IpNet> = ListOf {
 const EVENTS: ListOf<EventKind> = ListOf {
     parse: |word| word.parse().ok(),
     expected: "commit, rollout_stopped, gate_warning, node_failed, proposal, schedule_cancelled, \
-               proposal_rejected, change_warning, drift, certificate and no_leader",
+               proposal_rejected, change_warning, drift, certificate, no_leader and server",
     default: EventKind::VARIANTS,
 };
 const RISKS: ListOf<&[Code]> = ListOf {
@@ -581,6 +581,8 @@ pub enum EventKind {
     Certificate,
     /// A member has had no leader for a while.
     NoLeader,
+    /// A member is lost or back, or a server has lost data.
+    Server,
 }
 
 stanza! {

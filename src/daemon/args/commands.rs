@@ -119,15 +119,14 @@ pub(crate) enum HostCommand {
     /// Test webhook and mail notifications.
     #[command(subcommand, after_help = examples(&["ecconfigd notify test chat"]))]
     Notify(NotifyCommand),
-    /// Make this server standalone after losing the quorum.
+    /// Continue from this server's disk after a permanent loss.
     ///
-    /// Use it only if half of the members or more are permanently lost. Changes that only they had are lost too. Stop
-    /// the server first, start it afterward, and add other servers with `eccfg join HOST`. If the old members can come
-    /// back, they will form a second cluster.
-    #[command(after_help = examples(&["ecconfigd recover --force-new-cluster"]))]
+    /// Use it if half of the members or more, the log or a repository cannot be brought back. The server becomes
+    /// standalone, with the repositories that it has. Without --force-new-cluster, this only shows what would be lost.
+    #[command(after_help = examples(&["ecconfigd recover", "ecconfigd recover --force-new-cluster"]))]
     Recover {
-        /// Confirm that the other members are permanently lost.
-        #[arg(long, required = true)]
+        /// Go ahead. Stop the server first, start it afterward, and add other servers with `eccfg join HOST`.
+        #[arg(long)]
         force_new_cluster: bool,
     },
     /// Back up repositories, accounts, key and certificate.
@@ -136,6 +135,9 @@ pub(crate) enum HostCommand {
     /// final name. It contains secrets, so only its owner can read it.
     #[command(after_help = examples(&["ecconfigd backup /root/ecconfigd.tar"]))]
     Backup {
+        /// Replace the file even if it has what the server lacks, as a newer backup or one of another site does.
+        #[arg(long)]
+        force: bool,
         /// The tar archive to create, or - for standard output.
         #[arg(value_name = "FILE|-")]
         file: PathBuf,

@@ -6,13 +6,15 @@ use std::io::{self, BufWriter, ErrorKind, IsTerminal, Read, Write, stdin, stdout
 use std::path::{Path, PathBuf};
 
 use ecconfigd_api::output::{BackupResult, IntactSubcluster, RestoreResult, VerifyResult};
-use ecconfigd_backup::{self as backup, CheckReport, Error, RestoreMode, SubclusterSummary};
+use ecconfigd_backup::{
+    self as backup, CheckReport, Error, PreviousBackup, RestoreMode, SubclusterSummary,
+};
 use ecconfigd_base::files::{self, AtomicFile};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::print;
 use ecconfigd_base::time::format_utc;
-use ecconfigd_replication::check_key_file;
+use ecconfigd_replication::{Cut, check_key_file, is_new_installation, lost_log};
 use nix::unistd::geteuid;
 
 use super::{audit, local_server};
@@ -27,8 +29,14 @@ const BUFFER: usize = 1 << 20;
 /// Writes an archive of the server's data.
 ///
 /// # Errors
-/// If there is nothing to back up, the archive cannot be written, or it lacks a key for secrets and would replace a file.
-pub(crate) fn backup(args: &Args, file: &Path, wants_json: bool) -> Result<BackupResult, Failure> {
+/// If there is nothing to back up, the archive cannot be written, or it would replace a file that has something
+/// which it lacks.
+pub(crate) fn backup(
+    args: &Args,
+    file: &Path,
+    force: bool,
+    wants_json: bool,
+) -> Result<BackupResult, Failure> {
     let layout = &args.layout();
     system_limits::set_umask();
     if file == Path::new(STREAM) && wants_json {
@@ -45,27 +53,26 @@ pub(crate) fn backup(args: &Args, file: &Path, wants_json: bool) -> Result<Backu
     // The caller opens the target, which the owner of the server's files may not be allowed to write.
     let mut target = BackupTarget::open(file)?;
     let replaces = file != Path::new(STREAM) && file.exists();
-    let report = {
+    let previous = if replaces { Some(open_archive(file)?) } else { None };
+    let (report, previous) = {
+        // Root must not parse a file that another user may have crafted.
         let _owner = act_as_state_owner(layout)?;
-        let cut = local_server::cut(args)?;
-        check_secret_keys(layout, file, replaces)?;
+        // Read before the cut, which is then no older than a backup that has just finished.
+        let previous = previous.filter(|_| !force).map(PreviousBackup::read).transpose()?.flatten();
+        let cut = require_cut(args)?;
+        check_secret_keys(layout, file, replaces && !force)?;
         let mut buffered = BufWriter::with_capacity(BUFFER, &mut target);
         let report = backup::create(layout, &cut, &mut buffered).map_err(cannot_back_up)?;
         buffered.flush().map_err(Error::Write).map_err(cannot_back_up)?;
-        report
+        if let Some(extra) = previous.as_ref().and_then(|old| old.is_ahead_of(layout, &cut.state)) {
+            return Err(would_lose(file, &extra));
+        }
+        (report, previous)
     };
 
     // The previous backup may have the only copy of what the server has lost.
-    if replaces && !report.losses.is_empty() {
-        let is_superseded = {
-            let previous = open_archive(file)?;
-            // Root must not parse a file that another user may have crafted.
-            let _owner = act_as_state_owner(layout)?;
-            report.supersedes(previous)
-        };
-        if !is_superseded {
-            keep_previous(file)?;
-        }
+    if previous.is_some_and(|previous| !previous.has_losses(&report.losses)) {
+        keep_previous(file)?;
     }
     target.finish()?;
 
@@ -82,6 +89,30 @@ pub(crate) fn backup(args: &Args, file: &Path, wants_json: bool) -> Result<Backu
         file: file.to_string_lossy().into_owned(),
         skipped: report.skipped.iter().map(Message::text).chain(report.losses).collect(),
     })
+}
+
+/// The state of a server that has a log.
+fn require_cut(args: &Args) -> Result<Cut, Failure> {
+    let layout = args.layout();
+    local_server::cut(args)?.ok_or_else(|| {
+        if is_new_installation(&layout) {
+            return Failure::config(format!("no server has run in {}", layout.state().display()));
+        }
+        Failure::data(lost_log(&layout, "is missing or damaged"))
+    })
+}
+
+fn would_lose(file: &Path, extra: &str) -> Failure {
+    let file = file.display();
+    Failure::data(
+        Message::new(format!("{file} is from another site, or newer than this server's data"))
+            .detail(format!("it has {extra}, which this server lacks"))
+            .note("the file was not replaced")
+            .hint(format!(
+                "if this server has lost its data, stop it and run `ecconfigd restore {file}`"
+            ))
+            .hint(format!("to replace the file anyway, run `ecconfigd backup --force {file}`")),
+    )
 }
 
 fn act_as_state_owner(layout: &Layout) -> Result<Option<files::ActingAsOwner>, Failure> {
@@ -147,7 +178,9 @@ pub(crate) fn restore(
             "Restored the key, certificate and accounts.\n\
              Next, run `systemctl enable --now ecconfigd`. The server rejoins the cluster with a new ID and gets \
              all data from the other members.\n\
-             If they no longer accept its key, run `eccfg join HOST`.",
+             If they no longer accept its key, run `eccfg join HOST`.\n\
+             Both need a majority without this server. If there is none, as in a cluster of two, first run \
+             `ecconfigd recover` on a surviving member.",
         );
         return Ok(RestoreResult { changed: true, subclusters: None });
     }
@@ -250,12 +283,19 @@ pub(crate) fn verify(
 fn verify_directory(args: &Args, target: &Path) -> Result<CheckReport, Failure> {
     let no_access = |error| Failure::config(format!("cannot read {}: {error}", target.display()));
     let _owner = files::act_as_owner_of(target).map_err(no_access)?;
-    let mut report = backup::check_directory(target)?;
-    if target == args.layout().state() {
-        let cut = local_server::cut(args)?;
-        let losses = backup::find_losses(&args.layout(), &cut)?;
-        report.problems.extend(losses.into_iter().map(Message::new));
+    let mut losses = Vec::new();
+    if target == args.layout().state() && !is_new_installation(&args.layout()) {
+        losses = match require_cut(args) {
+            Ok(cut) => backup::find_losses(&args.layout(), &cut)?,
+            Err(failure) => vec![failure.message],
+        };
     }
+    let mut report = match backup::check_directory(target) {
+        // The losses say more than that there is nothing to check.
+        Err(_) if !losses.is_empty() => CheckReport::default(),
+        checked => checked?,
+    };
+    report.problems.extend(losses);
     // An unpacked backup has the files one level down.
     let damaged = backup::damaged_audit_files(&target.join("ecconfigd"));
     report.problems.extend(damaged.into_iter().map(Message::new));

@@ -80,9 +80,9 @@ pub(crate) fn lock_if_stopped(args: &Args) -> Result<Option<ServerLock>, Failure
     Ok(None)
 }
 
-/// The state for a backup, from the running server or else from its files. Waits while a command or a starting server
-/// holds the lock. This neither starts the server nor keeps it from starting.
-pub(crate) fn cut(args: &Args) -> Result<Cut, Failure> {
+/// The state for a backup, from the running server or else from its files; `None` without a usable log. Waits while a
+/// command or a starting server holds the lock. This neither starts the server nor keeps it from starting.
+pub(crate) fn cut(args: &Args) -> Result<Option<Cut>, Failure> {
     let layout = args.layout();
     let started = Instant::now();
     while lock::server_address(&layout).is_none() && started.elapsed() < START_TIME {
@@ -95,7 +95,7 @@ pub(crate) fn cut(args: &Args) -> Result<Cut, Failure> {
         }
         sleep(POLL_INTERVAL);
     }
-    Ok(client(args).cut()?)
+    Ok(Some(client(args).cut()?))
 }
 
 /// The client for the running server.

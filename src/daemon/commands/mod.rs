@@ -9,6 +9,7 @@ mod local_server;
 mod members;
 mod nagios;
 mod ping;
+mod recover;
 mod restore_settings;
 mod takeover;
 mod test_notification;
@@ -60,9 +61,11 @@ pub(super) fn run(
         }
         HostCommand::Members { format, .. } => return members::members(args, *format, printer),
         HostCommand::Check { name, format } => return check::check(layout, name, *format, printer),
-        HostCommand::Recover { .. } => printer.set_result(members::recover(layout)?),
-        HostCommand::Backup { file } => {
-            printer.set_result(backup::backup(args, file, printer.wants_json())?)
+        HostCommand::Recover { force_new_cluster } => {
+            printer.set_result(recover::recover(args, *force_new_cluster)?)
+        }
+        HostCommand::Backup { file, force } => {
+            printer.set_result(backup::backup(args, file, *force, printer.wants_json())?)
         }
         HostCommand::Verify { target } => {
             printer.record(|result| backup::verify(args, target.as_deref(), result))?

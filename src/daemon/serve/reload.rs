@@ -20,13 +20,13 @@ pub(crate) struct Reload {
 }
 
 impl Reload {
-    /// Reloads the certificate and the repositories.
+    /// Reloads the certificate, and checks the repositories.
     pub(crate) async fn everything(self: &Arc<Self>) {
         let this = self.clone();
         let done = task::spawn_blocking(move || {
             this.app.log.check_accounts_file();
             this.certificate.reload();
-            this.app.log.reread_repositories();
+            this.app.log.check_repositories();
         });
         if done.await.is_ok() {
             tracing::info!("reloaded the certificate and the repositories");
@@ -62,7 +62,7 @@ pub(crate) fn watch_accounts(layout: &Layout, log: Arc<Log>) {
 fn watches(layout: &Layout) -> io::Result<Inotify> {
     let inotify = Inotify::init()?;
     let mask = WatchMask::CLOSE_WRITE | WatchMask::MOVED_TO | WatchMask::DELETE;
-    for dir in [layout.state(), layout.repositories()] {
+    for dir in [layout.state(), layout.repositories()].iter().filter(|dir| dir.exists()) {
         inotify.watches().add(dir, mask)?;
     }
     Ok(inotify)

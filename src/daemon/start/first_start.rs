@@ -26,7 +26,10 @@ const REPOSITORIES: [&str; 2] = ["global", "default"];
 pub(crate) fn create_directories(layout: &Layout) -> Result<(), Failure> {
     create_state(layout)?;
     create_directory(&layout.certificates(), DirBuilder::new().mode(0o755))?;
-    create_directory(&layout.repositories(), DirBuilder::new().mode(0o750))?;
+    // Otherwise the directory is away, and a new one would be in the way when somebody puts it back.
+    if replication::is_new_installation(layout) || replication::is_clustered(layout) {
+        create_directory(&layout.repositories(), DirBuilder::new().mode(0o750))?;
+    }
     create_directory(&layout.spool(), DirBuilder::new().mode(0o700))
 }
 
@@ -104,7 +107,7 @@ pub(crate) fn restore_lost_membership(layout: &Layout) -> Result<bool, Failure> 
     let has_lost_log = replication::restore_membership(layout).map_err(unusable)?;
     if has_lost_log {
         tracing::error!(
-            "{} is missing, so the replication log is lost; this server accepts no changes until it has \
+            "{} is missing or was set aside, so the replication log is lost; this server accepts no changes until it has \
              resynchronized from the other members; if they are permanently lost, stop it and run `ecconfigd \
              recover --force-new-cluster`",
             layout.cluster().display(),
@@ -113,16 +116,23 @@ pub(crate) fn restore_lost_membership(layout: &Layout) -> Result<bool, Failure> 
     Ok(has_lost_log)
 }
 
-/// Creates missing repositories, except on cluster members, which receive them from the others.
+/// Creates the subclusters that the log has never had, except on cluster members, which receive them from the others.
 pub(crate) fn create_repositories(store: &Store, log: &Log) -> Result<(), Failure> {
     if log.is_member() {
         return Ok(());
+    }
+    if store.names().is_empty() {
+        tracing::warn!(
+            "creating a new site, because {} has no repositories; if this server had data, stop it, and put that \
+             back or run `ecconfigd restore FILE`",
+            store.dir().display(),
+        );
     }
     let is_migrated =
         || store.snapshots().iter().any(|(_, snapshot)| snapshot.get(IMPORT_TAG).is_some());
     for name in REPOSITORIES {
         let name = SubclusterName::new(name).expect("the built-in names are valid");
-        if store.is_taken(&name) {
+        if log.state().has_subcluster(name.as_str()) || store.is_taken(&name) {
             continue;
         }
         let author = Author { who: "ecconfigd".into(), from: "localhost".into(), when: unix_now() };

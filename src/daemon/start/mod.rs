@@ -18,7 +18,7 @@ use ecconfigd_base::layout::Layout;
 use ecconfigd_base::state_format;
 use ecconfigd_changes::ConfigStore;
 use ecconfigd_momentum::ClusterBoot;
-use ecconfigd_replication::{Log, LogConfig, check_log_is_readable, is_clustered};
+use ecconfigd_replication::{Log, LogConfig, check_log_is_readable};
 use tokio::runtime::{self, Runtime};
 
 use self::lock::ServerLock;
@@ -77,9 +77,7 @@ impl OpenedState {
         first_start::empty_spool(&layout)?;
 
         let certificate = Arc::new(Certificate::start(&layout, SystemTime::now())?);
-        let open =
-            if is_clustered(&layout) { ConfigStore::open_for_member } else { ConfigStore::open };
-        let store = open(layout.repositories())
+        let store = ConfigStore::open(layout.repositories())
             .map_err(|error| Failure::repositories(&layout.repositories(), error))?;
         let store = Arc::new(store);
         let runtime = runtime::Builder::new_multi_thread().enable_all().build();

@@ -22,7 +22,7 @@ const MAX_ATTEMPTS: u32 = 3;
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The result of a check.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct CheckReport {
     /// The header of the archive. `None` for a directory.
     pub format: Option<ArchiveFormat>,
@@ -80,7 +80,8 @@ pub(super) fn check_extracted(
     let accounts = accounts::AccountsFile::at(state.join("accounts"));
     accounts.read().map_err(|error| Error::Corrupt(error.to_message()))?;
     read_state_file(&state.join(file_rules::INITIAL_STATE))
-        .map_err(|error| Error::Corrupt(error.to_message()))?;
+        .map_err(|error| Error::Corrupt(error.to_message()))?
+        .ok_or_else(|| Error::Corrupt("it has no replicated state".into()))?;
     check_repositories(state.join(file_rules::DELETED), &manifest.deleted)?;
     check_repositories(state.join(file_rules::LIVE), &manifest.subclusters)
 }
@@ -160,7 +161,7 @@ fn check_with_retries(
 fn check_one(repositories: &Path, name: &SubclusterName) -> Result<SubclusterSummary, Error> {
     let check = || {
         let on_disk = RepositoryFiles::open(&repositories.join(name.as_str()))?;
-        let RepositoryState { refs, dangling, .. } = on_disk.read_state()?;
+        let RepositoryState { refs, dangling } = on_disk.read_state()?;
         if let Some((reference, id)) = dangling.first() {
             let problem = format!("{reference} points to missing object {id}");
             return Err(repository::Error::Corrupt(problem));

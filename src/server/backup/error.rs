@@ -39,8 +39,13 @@ pub enum Error {
     },
     /// The archive's content has changed since it was created.
     Corrupt(Message),
-    /// The accounts cannot be read, so the backup would lack them.
-    Accounts(Message),
+    /// A repository of the server is missing, or older than its log.
+    Unavailable {
+        /// The subcluster name.
+        subcluster: String,
+        /// The cause.
+        source: repository::Error,
+    },
     /// A repository is corrupt.
     CorruptRepository {
         /// The subcluster name.
@@ -72,11 +77,12 @@ impl ToMessage for Error {
             .note("it is a tar archive, and its repositories in ecconfigd/repo are plain git")
             .hint(format!("use ecconfigd {program} or later")),
             Self::Corrupt(message) => Message::new("the backup is corrupt").because(message),
-            Self::Accounts(message) => {
-                Message::new("cannot back up the accounts").because(message).hint(
-                    "repair the accounts file first; to create an account, run `ecconfigd users \
-                     add NAME`",
-                )
+            Self::Unavailable { subcluster, source } => {
+                Message::new(format!("cannot read the repository of subcluster {subcluster}"))
+                    .because(source)
+                    .note("a running server repairs it if its log or another member has the data")
+                    .hint("put the directory back, or run `ecconfigd restore FILE`")
+                    .hint("to see what continuing without it would lose, run `ecconfigd recover`")
             }
             Self::CorruptRepository { subcluster, source } => {
                 Message::new(format!("subcluster {subcluster} is corrupt")).because(source)
@@ -98,8 +104,8 @@ impl Error {
 
     /// Whether the content is invalid, as opposed to unreadable.
     pub fn is_content_error(&self) -> bool {
-        use Error::{Corrupt, CorruptRepository, NotABackup};
-        matches!(self, Corrupt(_) | NotABackup(_) | CorruptRepository { .. })
+        use Error::{Corrupt, CorruptRepository, NotABackup, Unavailable};
+        matches!(self, Corrupt(_) | NotABackup(_) | CorruptRepository { .. } | Unavailable { .. })
     }
 
     /// Whether the disk is full.

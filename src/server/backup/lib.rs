@@ -20,6 +20,7 @@ mod error;
 mod file_rules;
 mod manifest;
 mod reader;
+mod replace;
 mod repository;
 mod restore;
 mod writer;
@@ -28,4 +29,5 @@ pub use check::{CheckReport, check_archive, check_directory, damaged_audit_files
 pub use create::{create, find_losses};
 pub use error::Error;
 pub use manifest::SubclusterSummary;
+pub use replace::PreviousBackup;
 pub use restore::{RestoreMode, complete_restore, restore};

@@ -6,6 +6,7 @@ use ecconfigd_git::protocol::Id;
 use serde::{Deserialize, Serialize};
 
 use super::checksum::Checksum;
+use super::replace::BackupPosition;
 
 /// The header: the first file of an archive. Newer versions of the format keep these fields.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -20,6 +21,8 @@ pub struct ArchiveFormat {
     pub member: Option<ArchivedMember>,
     /// What the server had lost by then, as the backup reported it.
     pub losses: Vec<String>,
+    /// How far the server had got.
+    pub(super) position: BackupPosition,
 }
 
 /// A server's cluster membership at the time of the backup.

@@ -9,9 +9,7 @@ use std::time::Duration;
 
 use ecconfigd_base::files::if_present;
 use ecconfigd_git::protocol::Id;
-use ecconfigd_repository::{
-    self as repository, Ref, RemovedRepository, RepositoryFiles, RepositoryState, pack_ids,
-};
+use ecconfigd_repository::{self as repository, Ref, RemovedRepository, RepositoryFiles, pack_ids};
 use ecconfigd_state::Overrides;
 
 use super::Error;
@@ -46,38 +44,16 @@ impl PlannedRepository {
         refs: Vec<Ref>,
         overrides: &Overrides,
     ) -> Result<Self, Error> {
-        let source = locate(dir, name, &refs).map_err(corrupt(name))?;
-        let mut planned = Self::new(name, refs, source)?;
-        planned.files.remove(RepositoryFiles::OVERRIDES);
-        if *overrides != Overrides::default() {
-            let json = serde_json::to_vec(overrides).map_err(|error| Error::Write(error.into()))?;
-            planned.files.insert(RepositoryFiles::OVERRIDES.to_owned(), json);
-        }
-        Ok(planned)
-    }
-
-    /// A repository as it is on the disk of a stopped server.
-    pub(super) fn on_disk(
-        path: &Path,
-        name: &str,
-        losses: &mut Vec<String>,
-    ) -> Result<Self, Error> {
-        let source = RepositoryFiles::open(path).map_err(corrupt(name))?;
-        let RepositoryState { refs, intent_record, dangling } =
-            source.read_state().map_err(corrupt(name))?;
-        losses.extend(dangling.iter().map(|(reference, id)| {
-            format!("skipped {reference} in subcluster {name}, which points to missing object {id}")
-        }));
-        let mut planned = Self::new(name, refs, source)?;
-        planned.files.extend(intent_record.map(|(file, content)| (file.to_owned(), content)));
-        Ok(planned)
-    }
-
-    fn new(name: &str, refs: Vec<Ref>, source: RepositoryFiles) -> Result<Self, Error> {
+        let unavailable = |source| Error::Unavailable { subcluster: name.to_owned(), source };
+        let source = locate(dir, name, &refs).map_err(unavailable)?;
         let mut files =
             BTreeMap::from_iter(source.plain_files().map_err(Error::file(source.path()))?);
         let lines: String = refs.iter().map(|(name, id)| format!("{id} {name}\n")).collect();
         files.insert("packed-refs".to_owned(), lines.into());
+        if *overrides != Overrides::default() {
+            let json = serde_json::to_vec(overrides).map_err(|error| Error::Write(error.into()))?;
+            files.insert(RepositoryFiles::OVERRIDES.to_owned(), json);
+        }
         Ok(Self { name: name.to_owned(), refs, files, source })
     }
 
@@ -135,10 +111,13 @@ fn corrupt(name: &str) -> impl Fn(repository::Error) -> Error {
 /// The live or deleted repository of this name that has the targets of `refs`.
 fn locate(dir: &Path, name: &str, refs: &[Ref]) -> Result<RepositoryFiles, repository::Error> {
     let open = |path: &Path| {
+        if !path.exists() {
+            return Err(repository::Error::Corrupt(format!("{} is missing", path.display())));
+        }
         let files = RepositoryFiles::open(path)?;
         if !files.contains(refs.iter().map(|(_, id)| *id)) {
             return Err(repository::Error::Corrupt(
-                "a branch or tag points to a missing object".into(),
+                "it lacks commits that the replication log refers to".into(),
             ));
         }
         Ok(files)

@@ -28,9 +28,9 @@ mod store;
 
 pub use checks::{
     ClusterFacts, Findings, InspectionRequest, MAX_ANALYSIS_BYTES, MAX_DIRECTORY_BYTES,
-    MAX_FINDINGS, MAX_SITE_BYTES, ScopeNames, SubclusterReport, check_applied, check_new,
-    check_proposal, compare_proposal, compare_revisions, known_nodes, preview_commit,
-    readers_in_release, scope_names, summarize_proposal, summarize_revisions,
+    MAX_FINDINGS, MAX_SITE_BYTES, ScopeNames, SubclusterReport, check_new, check_proposal,
+    compare_proposal, compare_revisions, known_nodes, preview_commit, readers_in_release,
+    scope_names, summarize_proposal, summarize_revisions,
 };
 pub use ecconfigd_validation::FileReaders;
 pub use prepare::{ImportedHistory, NewFiles, PreparedChange, SavedFile};

@@ -37,11 +37,6 @@ impl ConfigStore {
         Store::open(dir).map(Self::new)
     }
 
-    /// See [`Store::open_for_member`].
-    pub fn open_for_member(dir: PathBuf) -> Result<Self, Error> {
-        Store::open_for_member(dir).map(Self::new)
-    }
-
     fn new(store: Store) -> Self {
         Self {
             store: Arc::new(store),

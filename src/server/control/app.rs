@@ -21,12 +21,11 @@ use ecconfigd_settings::ActiveSettings;
 use ecconfigd_tls::ServerTls;
 use tokio::runtime::Handle;
 use tokio::sync::broadcast::error::RecvError;
-use tokio::sync::{Mutex, Notify, watch};
+use tokio::sync::{Notify, watch};
 use tokio::task;
 use tokio::time::sleep;
 
 use crate::approval::RecentReviews;
-use crate::caller::Caller;
 use crate::changes::ChangeListener;
 use crate::error::Error;
 use crate::limits::{
@@ -85,8 +84,6 @@ pub struct App {
     pub(crate) settings_changed: Arc<Notify>,
     /// Carries reports and commands to the leader's rollout planner.
     pub(crate) planner: PlannerLink,
-    /// Held while unreadable repositories are being reopened.
-    reopening: Arc<Mutex<()>>,
 }
 
 /// One pool for each kind of blocking work, so that no kind starves another.
@@ -218,7 +215,6 @@ impl App {
             settings: watch::Sender::new(settings),
             settings_changed: Arc::default(),
             planner: PlannerLink::new(&log),
-            reopening: Arc::default(),
             store,
             log,
         })
@@ -245,39 +241,6 @@ impl App {
     pub fn save(&self) {
         self.nodes.local.save();
         self.logins.save(&self.accounts);
-    }
-
-    /// Looks up a subcluster. This is a map lookup, unless an unreadable repository has to be reopened on the read
-    /// pool.
-    ///
-    /// # Errors
-    /// If the subcluster does not exist or is still unreadable, or [`Error::Busy`].
-    pub async fn subcluster(
-        self: &Arc<Self>,
-        caller: &Caller,
-        name: String,
-    ) -> Result<Arc<Subcluster>, Error> {
-        if let Some(opened) = self.store.get_if_open(&name) {
-            return Ok(opened?);
-        }
-        let app = self.clone();
-        // Boxed to keep the future of every request small.
-        Ok(Box::pin(self.pools.reads.run_for(caller, move || app.store.get(&name))).await??)
-    }
-
-    /// Reopens repositories that may have been repaired. This runs in the background, so that a hung disk does not
-    /// delay responses about other repositories.
-    pub fn reopen(self: &Arc<Self>, names: Vec<String>) {
-        // One at a time, or a hung disk would take another thread with each request.
-        let Ok(guard) = self.reopening.clone().try_lock_owned() else { return };
-        let store = self.store.clone();
-        task::spawn_blocking(move || {
-            let _guard = guard;
-            for name in names {
-                // The reason was logged when the repository was found to be unreadable.
-                let _ = store.get(&name);
-            }
-        });
     }
 
     /// A revision's metadata, dated when the server accepted it. Blocks.

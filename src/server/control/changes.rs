@@ -19,7 +19,7 @@ impl ChangeListener {
         let mut sources = vec![Box::pin(store.changed())];
         let mut add = |name: &str| {
             // The store itself signals when an unreadable subcluster becomes readable.
-            if let Some(Ok(subcluster)) = store.get_if_open(name) {
+            if let Ok(subcluster) = store.get(name) {
                 sources.push(Box::pin(subcluster.changed()));
             }
         };
@@ -37,7 +37,7 @@ impl ChangeListener {
         let names = if names == [GLOBAL] { &[] } else { names };
         let Self(mut sources) = Self::new(app, names);
         if !names.iter().any(|name| name == GLOBAL)
-            && let Some(Ok(global)) = app.store.get_if_open(GLOBAL)
+            && let Ok(global) = app.store.get(GLOBAL)
         {
             sources.push(Box::pin(global.changed()));
         }

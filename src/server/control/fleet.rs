@@ -196,7 +196,7 @@ impl<'a> FleetRow<'a> {
     /// The revision of [`Self::cause`]. Blocks.
     pub fn culprit(&self, app: &App) -> Option<(&'a str, RevisionInfo)> {
         let (name, commit) = self.cause()?;
-        let subcluster = app.store.get_if_open(name)?.ok()?;
+        let subcluster = app.store.get(name).ok()?;
         let number = subcluster.revision_of(commit)?;
         Some((name, app.revision_info(&subcluster, number).ok()?))
     }

@@ -16,7 +16,7 @@ pub fn revisions(app: &App, status: &RolloutStatus) -> Vec<IncludedRevision> {
         (status.subcluster != GLOBAL).then_some((&*status.subcluster, stable.own, newest.own));
     let mut included = Vec::new();
     for (name, stable, newest) in own.into_iter().chain([(GLOBAL, stable.global, newest.global)]) {
-        let Some(Ok(subcluster)) = app.store.get_if_open(name) else { continue };
+        let Ok(subcluster) = app.store.get(name) else { continue };
         let numbers =
             (stable.revision + 1..=newest.revision).rev().take(RolloutStatus::MAX_INCLUDES);
         // The last commit of a change has its record, and comes first here.

@@ -20,7 +20,9 @@ use ecconfigd_policy::schedule::{
 use ecconfigd_replication::Submission;
 use ecconfigd_repository as repository;
 use ecconfigd_repository::Subcluster;
-use ecconfigd_state::{AuditEvent, ChangePart, Predecessor, State, TransitionStep, WaitingChange};
+use ecconfigd_state::{
+    AuditEvent, ChangePart, Conditions, Predecessor, State, TransitionStep, WaitingChange,
+};
 use tokio::task;
 use tokio::time::sleep;
 
@@ -115,12 +117,19 @@ fn agenda(state: &State) -> Vec<AgendaItem<'_>> {
         });
         let expiry = expiry_times(cancelled.collect());
         for record in &records {
-            let time = expiry.get(record.name.as_str()).copied().or(record.conditions.at);
+            let due =
+                if is_from_before_loss(state, record) { Some(0) } else { record.conditions.at };
+            let time = expiry.get(record.name.as_str()).copied().or(due);
             items.extend(time.map(|time| AgendaItem { time, record }));
         }
     }
     items.sort_by_key(|item| (item.time, item.record.version));
     items
+}
+
+fn is_from_before_loss(state: &State, record: &WaitingChange) -> bool {
+    let Conditions { at, timeline, .. } = record.conditions;
+    at.is_some() && timeline != state.timeline(record.subcluster())
 }
 
 /// Returns a message for each change that has to be retried. Blocks.
@@ -170,6 +179,7 @@ fn process(app: &Arc<App>, due: &WaitingChange) -> Result<(), Error> {
     };
     let facts = ScheduleFacts {
         at,
+        is_from_before_loss: is_from_before_loss(&state, record),
         is_authorized: author.is_some(),
         has_pending_predecessor: record.conditions.builds_on.iter().any(is_pending),
         is_deployed: outcome == MergeOutcome::Unchanged,

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use ecconfigd_api::Impairment;
 use ecconfigd_base::files;
-use ecconfigd_repository::{Applied, Quarantine, RemovedRepository, repair};
+use ecconfigd_repository::{Applied, Quarantine, RemovedRepository};
 use ecconfigd_state::{
     ClusterTime, Command, DeletedSubcluster, OutboxChange, RequestId, State, SubclusterChange,
 };
@@ -25,7 +25,7 @@ use super::membership::{ClusterMembers, Introduction, admit, bootstrap, clocks, 
 use super::proposal::submit::{self, submit};
 use super::start::LogConfig;
 use super::status::{LogStatus, warning};
-use super::sync::{accounts, node_keys, secret_keys, standalone};
+use super::sync::{accounts, node_keys, secret_keys};
 use crate::repair::{compare_on_all_members, retained};
 use crate::state_machine::AppliedState;
 use crate::transport::server;
@@ -58,29 +58,26 @@ impl Deref for SharedState {
 }
 
 impl Log {
-    /// Opens the log, or creates one from the existing repositories and accounts. `name` is this server's host name
+    /// Opens the log, or creates that of a new installation, a restore or a recovery. `name` is this server's host name
     /// in the cluster. Blocks until the repositories contain all acknowledged changes, or until a timeout.
     ///
     /// # Errors
-    /// If the log cannot be opened or is damaged.
+    /// `InvalidData` if the log is lost, or another error if it cannot be opened.
     pub fn start(config: LogConfig, name: String) -> io::Result<Self> {
         let member = config.start(&name)?;
         let runtime = config.runtime.clone();
         member.spawn_finite("checkpoint", member.machine.clone().checkpoint_loop());
         member.spawn("disk check", health::disk::check_loop(member.clone()));
         member.spawn("health", health::assess_loop(member.clone()));
-        let scrubbed = member.clone();
-        member.spawn("scrub", async move {
-            scrubbed.repairer.scrub_loop(|| scrubbed.is_standalone()).await;
-        });
         member.spawn("audit notes", audit::notes::import_loop(member.clone()));
         member.spawn("retained data", retained::check_loop(member.clone()));
 
         if member.is_standalone() {
-            runtime.block_on(standalone::start(&member))?;
-            runtime.block_on(secret_keys::adopt_restored(&member));
-        } else {
-            runtime.block_on(member.repairer.repair_before_serving());
+            runtime.block_on(bootstrap::start_standalone(&member))?;
+        }
+        runtime.block_on(member.repairer.repair_before_serving());
+        member.spawn_repairs();
+        if !member.is_standalone() {
             member.spawn_loops();
         }
 
@@ -209,11 +206,6 @@ impl Log {
         if !command.is_revocation() {
             self.member.machine.state.reserve_space()?;
         }
-        // A deleted repository is later found by the references that the log has recorded, so the log must first adopt
-        // any manual changes to them.
-        if matches!(command, Command::DeleteSubcluster { .. }) && self.member.is_standalone() {
-            standalone::adopt_blocking(&self.member);
-        }
         self.member.block_on(submit(&self.member, submission, command))
     }
 
@@ -240,20 +232,14 @@ impl Log {
         self.member.block_on(admitted)
     }
 
-    /// Checks the repositories for manual changes. A standalone server adopts them, and a cluster member reverts
-    /// them. Blocks until a timeout, after which the work continues in the background.
-    pub fn reread_repositories(&self) {
+    /// Compares the repositories with the log, and repairs them. Blocks until a timeout, after which the work continues
+    /// in the background.
+    pub fn check_repositories(&self) {
         let member = self.member.clone();
         // The administrator may have fixed what keeps an entry from being applied.
         member.machine.state.retry_now.notify_one();
         let worker = member.clone();
-        let read = self.config.runtime.spawn(async move {
-            if worker.is_standalone() {
-                standalone::adopt_manual_changes(&worker).await
-            } else {
-                worker.repairer.check_all().await
-            }
-        });
+        let read = self.config.runtime.spawn(async move { worker.repairer.check_all().await });
         let done = async {
             let _ = timeout(REPAIR_TIMEOUT, read).await;
             Ok(())
@@ -362,9 +348,10 @@ impl Log {
         self.member.membership.is_removed()
     }
 
-    /// The number of damaged repositories that could not be repaired.
-    pub fn count_damaged(&self) -> usize {
-        self.member.repairer.count_failures()
+    /// What an administrator has to do about this server's data, in one line for each problem. They name no
+    /// subcluster, because `/readyz` shows them to anybody.
+    pub fn alerts(&self) -> Vec<String> {
+        self.member.repairer.alerts()
     }
 
     /// Makes every member compare a subcluster's repository with the log and repair any differences. Blocks.
@@ -372,13 +359,7 @@ impl Log {
     /// # Errors
     /// Lists the members where the repair failed, with the reasons.
     pub fn compare(&self, subcluster: &str) -> Result<(), Error> {
-        match self.cluster_member() {
-            Some(cluster) => {
-                let compared = async { Ok(compare_on_all_members(&cluster, subcluster).await?) };
-                cluster.block_on(compared)
-            }
-            None => Ok(repair::check(&*self.config.store.get(subcluster)?)?),
-        }
+        self.member.block_on(async { Ok(compare_on_all_members(&self.member, subcluster).await?) })
     }
 
     /// Waits until local readers see every change that any member has acknowledged.

@@ -11,7 +11,7 @@
 //! | `proposal` | entries, their submission to the leader, and pending requests |
 //! | `state_machine` | performs the effects of commands in the repositories; checkpoints and snapshots |
 //! | `audit` | the files of the audit log, and queries |
-//! | `sync` | files outside the log: accounts, node keys, keys for secrets, and manually changed repositories |
+//! | `sync` | files outside the log: accounts, node keys and keys for secrets |
 //! | `membership`, `leadership` | members, their addresses and rights, elections and leadership transfer |
 //! | `transport`, `host` | requests from members and from local subcommands: HTTP/2 over mutual TLS |
 //! | `repair`, `stale_log`, `recover` | damaged repositories, outdated logs, and permanent loss of quorum |
@@ -27,7 +27,8 @@
 //! 5. The request waiting on the proposing member receives the result.
 //!
 //! Invariant: an acknowledged command is on disk on a quorum, and every member performs all of its effects, after a
-//! restart if necessary. A member's own disk never decides the outcome of a command, unless it is the only member.
+//! restart if necessary. The log is the only authority, also on a standalone server: a repository that differs from it
+//! is repaired or unavailable. Only the first start and `recover` build a state from the files.
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
@@ -63,6 +64,7 @@ pub use ecconfigd_state::{
     OutboxChange, PUSHER_BYTES,
 };
 pub use facade::Log;
+pub use health::absence::describe_presence;
 pub use health::{Freshness, MemberHealth, ServerHealth};
 pub use host::{Cut, HostClient, HostError};
 pub use leadership::channel::{LeaderCallError, LeaderChannel, LeaderHandler, LeaderTerm};
@@ -71,9 +73,9 @@ pub use membership::{ClusterMembers, Introduction};
 pub use node_reports::{NodeReportResponses, NodeReportSource};
 pub use proposal::entry::Submission;
 pub use proposal::error::Error;
-pub use recover::{Recovered, RecoveryError, recover};
+pub use recover::{Recovered, RecoveryError, describe_recovery, recover};
 pub use start::{
-    LogConfig, is_clustered, is_new_installation, known_members, move_repositories_aside,
+    LogConfig, is_clustered, is_new_installation, known_members, lost_log, move_repositories_aside,
     restore_membership,
 };
 pub use status::{LogStatus, certificate_dates};

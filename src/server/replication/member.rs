@@ -13,6 +13,7 @@ use openraft::rt::WatchReceiver;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, broadcast};
 
+use super::health::divergence::Divergence;
 use super::health::{self, HealthMonitor, ServerHealth};
 use super::leadership::channel::LeaderHandler;
 use super::leadership::{Leadership, transfer};
@@ -137,7 +138,6 @@ impl Member {
 
     /// Starts the background tasks of a cluster member.
     pub(super) fn spawn_loops(self: &Arc<Self>) {
-        self.machine.store.suspected_corruption().enable_repair();
         self.spawn("membership", reconcile::reconcile_loop(self.clone()));
         self.spawn_finite("log verification", stale_log::verify_log_loop(self.clone()));
         self.spawn("members file", announce::write_introduction_loop(self.clone()));
@@ -147,6 +147,14 @@ impl Member {
         self.spawn("unknown peers", announce::resolve_unknown_peers_loop(self.clone()));
         self.spawn("removal check", announce::detect_removal_loop(self.clone()));
         self.spawn_finite("membership changes", self.membership.access.clone().notify_loop());
+        self.spawn("voter status", health::voters::poll_loop(self.clone()));
+        self.spawn("lost members", health::absence::watch_loop(self.clone()));
+        self.spawn_finite("history", stale_log::give_way_loop(self.clone()));
+        self.spawn("leader transfer", transfer::step_aside_loop(self.clone()));
+    }
+
+    /// Starts the tasks that compare the repositories with the log.
+    pub(super) fn spawn_repairs(self: &Arc<Self>) {
         let this = self.clone();
         self.spawn("repair", async move {
             let last_index = this.machine.state.last_index_at_start;
@@ -154,8 +162,8 @@ impl Member {
         });
         let this = self.clone();
         self.spawn("damage check", async move { this.repairer.check_suspects_loop().await });
-        self.spawn("voter status", health::voters::poll_loop(self.clone()));
-        self.spawn("leader transfer", transfer::step_aside_loop(self.clone()));
+        let this = self.clone();
+        self.spawn("scrub", async move { this.repairer.scrub_loop().await });
     }
 
     /// Starts a background task. The server stops if it panics or ends.
@@ -189,6 +197,11 @@ impl Member {
     /// Whether a crash may have left only one half of a joint commit, and the replay has not reached it yet.
     pub(super) fn may_have_half_a_commit(&self) -> bool {
         self.applied_index() < self.interrupted_joint_commit
+    }
+
+    /// Whether other members have another history, and no majority has this member's.
+    pub(super) fn has_diverged(&self) -> bool {
+        health::divergence(self) != Divergence::None
     }
 
     pub(super) fn applied_index(&self) -> u64 {

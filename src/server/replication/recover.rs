@@ -1,15 +1,18 @@
-//! Recovery from a permanent loss of quorum: a surviving member becomes a standalone server.
+//! Makes a server's disk the truth, after a quorum, the log or a repository is lost for good. The server becomes a
+//! standalone one with a new log.
 
+use std::collections::BTreeSet;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use ecconfigd_accounts as accounts;
-use ecconfigd_base::files::{remove_durably, rename_aside, replace_private, sync_dir};
+use ecconfigd_base::files::{if_present, remove_durably, rename_aside, replace_private, sync_dir};
 use ecconfigd_base::layout::Layout;
-use ecconfigd_base::message::{Message, ToMessage, io_error};
+use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_changes::ConfigStore;
-use ecconfigd_repository::{Inbox, Snapshot, SubclusterName, repair};
+use ecconfigd_git::protocol::Id;
+use ecconfigd_repository::{BOOT, Inbox, RepositoryFiles, Snapshot, SubclusterName, repair};
+use ecconfigd_state::State;
 use ecconfigd_tls::{Pair, ServerTls};
 
 use openraft::EntryPayload;
@@ -18,9 +21,10 @@ use tokio::runtime;
 use super::log::{Database, LOST, LogStore, wal};
 use super::raft::{LogId, RaftEntry};
 use super::state_machine::{AppliedState, ApplyObstacle, StateMachine, StateStore};
+use super::sync::initial_state::{from_copies, read_state_file, with_repositories};
 use super::transport::Peers;
 
-/// Why [`recover`] failed. The server is still a member, and its log has every entry.
+/// Why [`recover`] failed. The server still has its log, with every entry.
 #[derive(Debug, thiserror::Error)]
 #[error("{}", self.to_message())]
 pub enum RecoveryError {
@@ -55,63 +59,97 @@ pub struct Recovered {
     /// The number of trailing log entries that are lost because this server never received the pack of the first one.
     /// `None` if the log is too damaged to tell.
     pub not_applied: Option<usize>,
-    /// The subclusters whose repositories are missing. Their entries were skipped.
-    pub missing: Vec<String>,
     /// Where the old log was moved, if there was one.
     pub old_log: Option<PathBuf>,
 }
 
-/// Makes this server standalone, keeping all data in its repositories and its log. The server must be stopped.
-/// Returns `None` if it is not a member.
+/// What [`recover`] would do to each subcluster, by name. `logged` is the state of the log, unless that is lost.
+/// Changes nothing. Blocks.
+///
+/// # Errors
+/// If the repositories cannot be listed.
+pub fn describe_recovery(
+    layout: &Layout,
+    logged: Option<&State>,
+) -> io::Result<Vec<(String, String)>> {
+    let dir = layout.repositories();
+    let on_disk = if_present(RepositoryFiles::names(&dir))?.unwrap_or_default();
+    let mut names = BTreeSet::from_iter(on_disk.iter().map(ToString::to_string));
+    names.extend(logged.into_iter().flat_map(State::subcluster_names).cloned());
+    let describe = |name: String| {
+        let boot = logged.map(|state| state.value_of(&name, BOOT));
+        let outcome = describe_repository(&dir.join(&name), boot);
+        (name, outcome)
+    };
+    Ok(names.into_iter().map(describe).collect())
+}
+
+/// `logged` is the commit that the log has for `boot`.
+fn describe_repository(path: &Path, logged: Option<Id>) -> String {
+    if !path.is_dir() {
+        return "LOST with its secrets and its nodes' keys, because its repository is missing"
+            .into();
+    }
+    let read = RepositoryFiles::open(path).and_then(|files| files.head(&files.read_state()?.refs));
+    let head = match read {
+        Ok(Some(head)) => head,
+        Ok(None) => return "has no revisions".into(),
+        Err(error) => {
+            return format!("stays unavailable until it is repaired or moved away: {error}");
+        }
+    };
+    let kept = format!("continues at revision {} (commit {:.7})", head.revision, head.commit);
+    match logged {
+        Some(logged) if logged.is_zero() => format!("{kept}, which is NOT IN THE LOG"),
+        Some(logged) if logged != head.commit => {
+            format!("{kept}; the log's commit {logged:.7} is LOST unless that contains it")
+        }
+        _ => kept,
+    }
+}
+
+/// Makes this server standalone, with the repositories on its disk and everything else from its log or, without one,
+/// from the copies in its files. The server must be stopped.
 ///
 /// # Errors
 /// If the log, a repository or the accounts cannot be read or written. No data is lost in that case.
-pub fn recover(layout: &Layout) -> Result<Option<Recovered>, RecoveryError> {
-    let member_lists = [layout.introduction(), layout.cluster_members()];
+pub fn recover(layout: &Layout) -> Result<Recovered, RecoveryError> {
+    let store = Arc::new(ConfigStore::open(layout.repositories()).map_err(io::Error::other)?);
     let log = layout.cluster_log();
-    let has_log = log.exists() || wal::WalContent::read(&log)?.has_own_records();
-    if !has_log && !member_lists.iter().any(|path| path.exists()) {
-        return Ok(None);
-    }
-
-    let mut recovered = Recovered { not_applied: None, missing: Vec::new(), old_log: None };
-    if has_log {
+    let mut not_applied = None;
+    let mut state = read_state_file(&layout.initial_state())?;
+    if log.exists() || wal::WalContent::read(&log)?.has_own_records() {
         match Database::open(&log) {
-            Ok(database) => recovered = salvage_log(layout, Arc::new(database))?,
-            // The log is damaged, so the server continues with its repositories as they are.
+            Ok(database) => {
+                let database = Arc::new(database);
+                // This server does not run as a member here, so it needs neither its log ID nor a member list.
+                let no_log_id = 0;
+                let logged = Arc::new(StateStore::open(database.clone(), no_log_id, Vec::new())?);
+                let is_complete = database.get::<Option<LogId>>(LOST)?.flatten().is_none();
+                let remaining = apply_remaining(layout, database, logged.clone(), store.clone())?;
+                not_applied = is_complete.then_some(remaining);
+                let current = logged.current();
+                state = current.applied.map(|_| current.state.clone()).or(state);
+            }
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {}
             Err(error) => return Err(error.into()),
         }
     }
+    let state = match state {
+        Some(state) => state,
+        None => from_copies(layout, &store)?,
+    };
 
+    // The next start takes this as it is. If it looked at the disk itself, a directory could be away by then.
+    let state = serde_json::to_vec(&with_repositories(state, &store)).map_err(io::Error::other)?;
+    std::fs::create_dir_all(layout.repositories())?;
+    replace_private(&layout.initial_state(), &state)?;
     // If this file remained, the next start would treat the server as a member that has lost its log.
     remove_durably(&layout.cluster_members())?;
     // The log goes last, so that an interrupted recovery can be repeated.
-    recovered.old_log = rename_aside(&layout.cluster(), "before-recovery")?;
+    let old_log = rename_aside(&layout.cluster(), "before-recovery")?;
     sync_dir(&layout.state())?;
-    Ok(Some(recovered))
-}
-
-/// Applies the rest of the log, and saves the resulting state for the next log to inherit.
-fn salvage_log(layout: &Layout, database: Arc<Database>) -> Result<Recovered, RecoveryError> {
-    // This server does not run as a member here, so it needs neither its log ID nor a member list.
-    let no_log_id = 0;
-    let store = Arc::new(StateStore::open(database.clone(), no_log_id, Vec::new())?);
-    let is_complete = database.get::<Option<LogId>>(LOST)?.flatten().is_none();
-    let not_applied = apply_remaining(layout, database, store.clone())?;
-
-    let current = store.current();
-    let is_missing = |name: &&String| !layout.repositories().join(name).is_dir();
-    let missing = current.subcluster_names().filter(is_missing).cloned().collect();
-
-    // A member that has applied nothing has only the copies in its files.
-    if current.applied.is_some() {
-        let accounts = current.accounts.clone().into();
-        accounts::AccountsFile::of(layout).write(&accounts).map_err(io_error)?;
-        let state = serde_json::to_vec(&current.state).map_err(io::Error::other)?;
-        replace_private(&layout.initial_state(), &state)?;
-    }
-    Ok(Recovered { not_applied: is_complete.then_some(not_applied), missing, old_log: None })
+    Ok(Recovered { not_applied, old_log })
 }
 
 /// Applies the log entries that are missing from the repositories, because any of them may have been acknowledged.
@@ -120,6 +158,7 @@ fn apply_remaining(
     layout: &Layout,
     database: Arc<Database>,
     state: Arc<StateStore>,
+    store: Arc<ConfigStore>,
 ) -> Result<usize, RecoveryError> {
     let entries = state.unapplied_entries()?;
     let mut remaining = entries.len();
@@ -127,7 +166,7 @@ fn apply_remaining(
         return Ok(0);
     }
     let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
-    let machine = offline_state_machine(layout, database, state)?;
+    let machine = offline_state_machine(layout, database, state, store)?;
     let start = StartingPoint::of(&machine);
     for entry in entries {
         let index = entry.log_id.index;
@@ -218,13 +257,13 @@ fn offline_state_machine(
     layout: &Layout,
     database: Arc<Database>,
     state: Arc<StateStore>,
+    store: Arc<ConfigStore>,
 ) -> io::Result<StateMachine> {
     let pair = Pair::load(&layout.certificates()).map_err(io::Error::other)?;
     let tls = Arc::new(ServerTls::new(pair).map_err(io::Error::other)?);
     let key = tls.key().to_string();
-    let store = ConfigStore::open_for_member(layout.repositories()).map_err(io::Error::other)?;
-    let log = LogStore::new(database, Arc::new(Inbox::open(store.dir())?))?;
+    let log = LogStore::new(database, Arc::new(Inbox::new(store.dir())))?;
     let peers = Arc::new(Peers::new(tls, key, layout.spool(), Arc::default()));
-    let machine = StateMachine::new(layout, &log, Arc::new(store), state, peers);
+    let machine = StateMachine::new(layout, &log, store, state, peers);
     Ok(StateMachine { is_recovering: true, ..machine })
 }

@@ -6,18 +6,24 @@
 //! no later leader.
 //!
 //! The same applies to a damaged log (`log::open`), except that the server still knows its vote and its last entry.
+//!
+//! A reverted disk is not recognizable as a copy. If a majority has gone back that way, the members with newer disks
+//! have entries that the cluster has since replaced. They give up their logs, and rejoin.
 
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use ecconfigd_base::{events, files};
 use openraft::raft::VoteRequest;
 use openraft::rt::WatchReceiver;
 use parking_lot::Mutex;
 use tokio::task;
 use tokio::time::sleep;
 
+use super::health::divergence;
+use super::health::divergence::Divergence;
 use super::log::{Database, FileIdentity, LOST, last_log_id, metadata_row};
 use super::member::Member;
 use super::raft::{LogId, MemberInfo, Types, Vote};
@@ -35,7 +41,7 @@ pub(super) struct StaleLog {
     database: Arc<Database>,
     is_suspect: AtomicBool,
     /// Whether the log file is a copy of the original.
-    pub(super) is_copy: bool,
+    is_copy: bool,
     /// The last entry that the log has lost.
     lost: Option<LogId>,
     /// The vote of the leader that may be followed while the log is suspect.
@@ -64,13 +70,18 @@ impl StaleLog {
         self.is_suspect.load(Ordering::Relaxed)
     }
 
+    /// Whether the log is known to be missing entries.
+    pub(super) fn has_lost_entries(&self) -> bool {
+        self.lost.is_some()
+    }
+
     /// Whether a log that ends with `last` contains every entry that this log has lost.
     fn is_covered_by(&self, last: Option<LogId>) -> bool {
         !self.is_copy && self.lost.is_some() && self.lost <= last
     }
 
     /// Records that the log is complete. Blocks.
-    fn mark_complete(&self) -> io::Result<()> {
+    pub(super) fn mark_complete(&self) -> io::Result<()> {
         let actual = FileIdentity::of(self.database.path())?;
         self.database
             .put(&[metadata_row(FILE_IDENTITY, &actual)?, metadata_row(LOST, &None::<LogId>)?]);
@@ -103,6 +114,34 @@ pub(super) async fn verify_log_loop(local: Arc<Member>) {
         Err(_) => {}
     }
     local.raft.runtime_config().elect(true);
+}
+
+/// Stops the server once a majority has another history. openraft cannot take back what it has applied, so the next
+/// start sets the log aside ([`crate::restore_membership`]).
+pub(super) async fn give_way_loop(local: Arc<Member>) {
+    loop {
+        sleep(CHECK_INTERVAL).await;
+        if divergence(&local) != Divergence::Outvoted {
+            continue;
+        }
+        let this = local.clone();
+        // After `eccfg join`, the directory is no longer that of this log.
+        let mark = move || {
+            !this.membership.log_directory.is_replaced()
+                && files::replace_private(&this.layout.outvoted(), "").is_ok()
+        };
+        if task::spawn_blocking(mark).await.unwrap_or(false) {
+            break;
+        }
+    }
+    tracing::error!(
+        message_id = events::HISTORY_DIFFERS,
+        "this server has changes that a majority of the members has lost and replaced, probably \
+         because their disks were reverted; at its next start, it saves its log and its own commits \
+         in {}, and copies the data of the majority",
+        local.layout.set_aside().display(),
+    );
+    local.stale_log.database.fail("its history differs from that of the majority".into());
 }
 
 /// Whether this server may vote for a candidate, which must have every entry that may be missing here.

@@ -2,6 +2,9 @@
 //!
 //! The *introduction* is the saved list of the cluster's members. A standalone server has none.
 
+use std::fmt::Display;
+use std::fs::DirBuilder;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU16;
@@ -10,6 +13,7 @@ use std::{fs, io};
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::message::Message;
+use ecconfigd_base::time::{format_utc, unix_now};
 use ecconfigd_changes::ConfigStore;
 use ecconfigd_repository::Inbox;
 use ecconfigd_tls::ServerTls;
@@ -17,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
 
 use super::log::{
-    Database, IDENTITY, IfDamaged, LogStore, discard, large_packs_of, metadata_row, open_or, wal,
+    Database, IDENTITY, IfDamaged, LogStore, large_packs_of, metadata_row, open_or, wal,
 };
 use super::member::{Member, MemberParts};
 use super::raft::RaftEntry;
@@ -58,18 +62,15 @@ pub struct LogConfig {
 impl LogConfig {
     /// Starts the member. A newly admitted server begins with an empty log.
     pub(super) fn start(&self, name: &str) -> io::Result<Arc<Member>> {
-        fs::create_dir_all(self.layout.cluster())?;
         let key = self.tls.key().to_string();
         let introduction = self.read_introduction()?;
         let is_clustered = self.layout.introduction().exists();
-
-        let mut database = Arc::new(self.open_database(&introduction, &key)?);
-        if !is_clustered && StaleLog::check(database.clone())?.is_copy {
-            // In a copy of a standalone server, the log and the repositories may be from different moments.
-            drop(database);
-            discard(&self.layout.cluster_log())?;
-            database = Arc::new(Database::open(&self.layout.cluster_log())?);
+        // Checked before anything is created, which would be in the way when somebody puts the log back.
+        if !is_clustered && !self.layout.cluster_log().exists() && !may_create_log(&self.layout) {
+            return Err(lost_log(&self.layout, "is missing"));
         }
+        fs::create_dir_all(self.layout.cluster())?;
+        let database = Arc::new(self.open_database(&introduction, &key)?);
 
         let name = if introduction.name.is_empty() { name } else { &introduction.name };
         let known: Option<Identity> = database.get(IDENTITY)?;
@@ -84,7 +85,13 @@ impl LogConfig {
         }
 
         let stale_log = StaleLog::check(database.clone())?;
-        let inbox = Arc::new(Inbox::open(self.store.dir())?);
+        // No other member could confirm that the log is complete, or supply what it lacks.
+        if !is_clustered && stale_log.has_lost_entries() {
+            return Err(lost_log(&self.layout, "has lost its last entries"));
+        } else if !is_clustered && stale_log.is_suspect() {
+            stale_log.mark_complete()?;
+        }
+        let inbox = Arc::new(Inbox::new(self.store.dir()));
         // Packs that lost entries referred to may still be needed.
         if !stale_log.is_suspect() {
             remove_orphaned_packs(&inbox, &database)?;
@@ -134,29 +141,8 @@ impl LogConfig {
         } else {
             IfDamaged::Fail
         };
-        let opened = open_or(&path, if_damaged);
-        // A standalone server can start over from its files, because no other member relies on its log.
-        if let Err(error) = &opened
-            && error.kind() == io::ErrorKind::InvalidData
-            && !self.layout.introduction().exists()
-        {
-            tracing::error!(
-                "replication log {} {error}; moving it aside and creating a new log from the \
-                 current repositories and accounts",
-                path.display(),
-            );
-            discard(&path)?;
-            return Database::open(&path);
-        }
-        opened.map_err(|error| match error.kind() {
-            io::ErrorKind::InvalidData => io::Error::other(
-                Message::new(format!("{} {error}, and no other member has a copy", path.display()))
-                    .hint(format!("restore {} from a backup", self.layout.state().display()))
-                    .hint(
-                        "to continue with the current repositories instead, run `ecconfigd \
-                         recover --force-new-cluster`",
-                    ),
-            ),
+        open_or(&path, if_damaged).map_err(|error| match error.kind() {
+            io::ErrorKind::InvalidData => lost_log(&self.layout, error),
             _ => error,
         })
     }
@@ -232,8 +218,13 @@ pub fn move_repositories_aside(layout: &Layout) -> io::Result<Option<PathBuf>> {
 }
 
 /// Restores the member list from its second copy if the `cluster` directory is missing, so that the server rejoins
-/// instead of starting standalone. Returns whether it did.
+/// instead of starting standalone. Returns whether it did. A directory with an outvoted log is set aside first.
 pub fn restore_membership(layout: &Layout) -> io::Result<bool> {
+    if layout.outvoted().exists() {
+        DirBuilder::new().recursive(true).mode(0o700).create(layout.set_aside())?;
+        let name = format_utc("cluster-%F-%H%M%S", unix_now());
+        fs::rename(layout.cluster(), layout.set_aside().join(name))?;
+    }
     let introduction = layout.introduction();
     if layout.cluster_log().exists() || introduction.exists() {
         return Ok(false);
@@ -257,6 +248,25 @@ pub fn is_clustered(layout: &Layout) -> bool {
 pub fn is_new_installation(layout: &Layout) -> bool {
     let log = layout.cluster_log();
     let has_log = log.exists() || wal::paths(&log).iter().any(|path| path.exists());
-    let had_log = layout.initial_state().exists() || layout.audit().exists();
-    !has_log && !had_log && !is_clustered(layout)
+    !has_log && !has_run(layout) && !layout.initial_state().exists() && !is_clustered(layout)
+}
+
+/// Whether a standalone server may begin a new log: at its first start, or after `restore` or `recover`.
+pub(crate) fn may_create_log(layout: &Layout) -> bool {
+    layout.initial_state().exists() || !has_run(layout)
+}
+
+/// Whether there are files that only a server with a log writes.
+fn has_run(layout: &Layout) -> bool {
+    [layout.audit(), layout.node_keys(), layout.secret_keys()].iter().any(|path| path.exists())
+}
+
+/// The error for a log that no other member can replace. `problem` is a verb phrase, such as "is missing". The kind is
+/// `InvalidData`.
+pub fn lost_log(layout: &Layout, problem: impl Display) -> io::Error {
+    let message = Message::new(format!("{} {problem}", layout.cluster_log().display()))
+        .note(format!("if {} was moved or unmounted, put it back", layout.cluster().display()))
+        .hint("to restore a backup, run `ecconfigd restore FILE`")
+        .hint("to see what continuing without the log would lose, run `ecconfigd recover`");
+    io::Error::new(io::ErrorKind::InvalidData, message)
 }

@@ -15,6 +15,7 @@ use openraft::rt::WatchReceiver;
 use tokio::time::{sleep, timeout};
 
 use super::health::ServerHealth;
+use super::health::divergence::HistorySample;
 use super::health::voters::request_status;
 use super::member::{Member, MembershipEntry};
 use super::membership::clocks;
@@ -105,8 +106,12 @@ impl Member {
         members
     }
 
-    /// The status that this member reports to the others.
     pub(super) fn own_status(&self) -> PeerStatus {
+        self.status_for(self.applied_index())
+    }
+
+    /// The status that this member reports to one that has applied the log up to the index `asked`.
+    pub(super) fn status_for(&self, asked: u64) -> PeerStatus {
         let health = ServerHealth { local: self }.current();
         let metrics = self.raft.metrics().borrow_watched().clone();
         let public = SelfReportedStatus {
@@ -129,6 +134,11 @@ impl Member {
             has_lost_quorum: metrics.last_quorum_acked.is_some() && !health.has_leader,
             may_lead: health.is_intact() && !self.stale_log.is_suspect() && !is_stopping,
             unreachable: self.health.voters.unreachable(),
+            history: HistorySample::of(
+                &self.machine.state.current(),
+                asked,
+                self.health.voters.agreeing(),
+            ),
         }
     }
 
@@ -285,6 +295,7 @@ pub(super) fn warning(impairment: Option<Impairment>) -> &'static str {
         Some(Impairment::NoLeader) => ", NO LEADER: commits fail; mail is not affected",
         Some(Impairment::CutOff) => ", CUT OFF from other members",
         Some(Impairment::DiskFull) => ", DISK FULL",
+        Some(Impairment::Diverged) => ", DIVERGED from other members",
         Some(Impairment::Behind) => ", BEHIND the leader",
         _ => "",
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use ecconfigd_momentum::is_same_node;
 use serde::{Deserialize, Serialize};
 
-use crate::{Credential, State, StateTable};
+use crate::{Credential, Rejection, State, StateTable};
 
 /// The admitted servers, by host name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,7 +27,18 @@ pub struct Admission {
 }
 
 /// Applies [`crate::Command::AdmitMember`].
-pub(crate) fn admit_member(state: &mut State, name: &str, key: &str, sender: &Credential) {
+pub(crate) fn admit_member(
+    state: &mut State,
+    name: &str,
+    key: &str,
+    sender: &Credential,
+) -> Result<(), Rejection> {
+    // Members find each other by key, so two servers with one key would take each other's place.
+    if let Some((owner, _)) = state.admissions.admitted().find(|(_, other)| other.key == key)
+        && !is_same_node(owner, name)
+    {
+        return Err(Rejection::KeyInUse(owner.clone()));
+    }
     state.admissions.admit(name.to_owned(), key.to_owned());
     let is_unused = state.admissions.0.get(name).is_some_and(|admission| admission.id.is_none());
     if is_unused {
@@ -39,6 +50,7 @@ pub(crate) fn admit_member(state: &mut State, name: &str, key: &str, sender: &Cr
         };
         state.admissions.0.insert(name.to_owned(), admission);
     }
+    Ok(())
 }
 
 impl Admissions {
@@ -162,6 +174,15 @@ mod tests {
         assert_eq!(names(&admissions), ["m1.b.example"]);
         assert!(admissions.has_other_key("m1.a.example", "a"));
         assert!(!admissions.has_other_key("m1.b.example", "b"));
+    }
+
+    #[test]
+    fn key_of_a_member_is_not_admitted_under_another_name() {
+        let mut state = State::default();
+        let mut admit = |name| admit_member(&mut state, name, "key", &Credential::Host);
+        assert_eq!(admit("m1"), Ok(()));
+        assert_eq!(admit("m2"), Err(Rejection::KeyInUse("m1".into())));
+        assert_eq!(admit("m1.example.com"), Ok(()));
     }
 
     #[test]

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use ecconfigd_git::refs::{BOOT, check_ref_names};
-use ecconfigd_momentum::{GLOBAL, is_same_node};
+use ecconfigd_git::refs::check_ref_names;
+use ecconfigd_momentum::is_same_node;
 
 use crate::admissions::admit_member;
 use crate::audit::rate;
@@ -63,7 +63,7 @@ pub fn apply(
     }
 }
 
-/// Like [`apply`], for a command that is not in any log, such as one that builds a new log's initial state.
+/// Like [`apply`], for a command that is not in any log.
 pub fn apply_command(
     state: &State,
     index: u64,
@@ -125,15 +125,11 @@ fn change(
             }
             return Ok(changes.iter().cloned().map(Effect::ChangeRepository).collect());
         }
-        Command::DeleteSubcluster { subcluster, is_retained } => {
-            if *is_retained {
-                retain_for_undeletion(state, subcluster, time);
-            }
-            delete_subcluster(state, subcluster);
+        Command::DeleteSubcluster { subcluster } => {
+            retain_for_undeletion(state, subcluster, time);
+            state.end_incarnation(subcluster);
+            state.remove_subcluster(subcluster);
             return Ok(vec![Effect::RemoveRepository(subcluster.clone())]);
-        }
-        Command::AdoptRepository { subcluster, refs, overrides } => {
-            adopt_repository(state, subcluster, refs, overrides, time);
         }
         Command::ChangeAccount(change) => credentials::change_account(state, change, time)?,
         Command::ChangeNodeKeys(change) => node_keys::apply(state, change, sender, time)?,
@@ -159,7 +155,7 @@ fn change(
             return Err(Rejection::NoSubcluster(series.subcluster.clone()));
         }
         Command::RecordTraffic(series) => state.traffic.record(series),
-        Command::AdmitMember { name, key } => admit_member(state, name, key, &sender.credential),
+        Command::AdmitMember { name, key } => admit_member(state, name, key, &sender.credential)?,
         Command::RemoveMember { name } => state.admissions.admit(name.clone(), String::new()),
         Command::AnnounceMember { key, id } => state.admissions.announced(key, *id),
         Command::RaiseFormat { format } => {
@@ -178,27 +174,25 @@ fn retain_for_undeletion(state: &mut State, name: &str, time: i64) {
     state.deleted.insert(name.to_owned(), deleted);
 }
 
-/// The pushers of the subcluster's revisions are retained, because it may be undeleted.
-fn delete_subcluster(state: &mut State, name: &str) {
-    state.end_incarnation(name);
-    split_joint_changes(state, name);
-    state.set_subcluster(name, &Refs::new(), Overrides::default());
-    state.subclusters.remove(name);
-    state.traffic.truncate(name, 0);
-}
+impl State {
+    /// Removes a subcluster. The pushers of its revisions are retained, because it may be undeleted.
+    pub fn remove_subcluster(&mut self, name: &str) {
+        split_joint_changes(self, name);
+        self.set_subcluster(name, &Refs::new(), Overrides::default());
+        self.subclusters.remove(name);
+        self.traffic.truncate(name, 0);
+    }
 
-fn adopt_repository(state: &mut State, name: &str, refs: &Refs, overrides: &Overrides, time: i64) {
-    // The state has no files, so any other revision of `global` may have other rules.
-    if name == GLOBAL && refs.get(BOOT) != Some(&state.value_of(GLOBAL, BOOT)) {
-        state.begin_rules_generation();
+    /// Takes a subcluster as it is on disk, for the state that a new log begins with. `time` is in Unix seconds.
+    pub fn adopt_repository(&mut self, name: &str, refs: &Refs, overrides: Overrides, time: i64) {
+        // Root may have put a deleted repository back. Any other is a new subcluster.
+        let is_other = |deleted: &DeletedSubcluster| deleted.refs != *refs;
+        if !self.has_subcluster(name) && self.deleted.get(name).is_some_and(is_other) {
+            release_subcluster_name(self, name, time);
+        }
+        self.set_subcluster(name, refs, overrides);
+        adopt_branches(self, name, time);
     }
-    // Root may put a deleted repository back, or one that was missing. Any other is a new subcluster.
-    let is_other = |deleted: &DeletedSubcluster| deleted.refs != *refs;
-    if !state.has_subcluster(name) && state.deleted.get(name).is_some_and(is_other) {
-        release_subcluster_name(state, name, time);
-    }
-    state.set_subcluster(name, refs, overrides.clone());
-    adopt_branches(state, name, time);
 }
 
 fn remove_expired_subclusters(state: &mut State, now: i64) {
@@ -419,12 +413,8 @@ mod tests {
     fn deleting_a_subcluster_removes_its_refs_and_overrides() {
         let state =
             apply_command(&two_subclusters(), 2, &command([("west", Operation::BeginConflict)])).0;
-        let state = apply_command(
-            &state,
-            3,
-            &Command::DeleteSubcluster { subcluster: "west".into(), is_retained: true },
-        )
-        .0;
+        let state =
+            apply_command(&state, 3, &Command::DeleteSubcluster { subcluster: "west".into() }).0;
         assert_eq!((state.subclusters.len(), state.refs.len()), (1, 1));
         assert_eq!(state.overrides_of("west"), Overrides::default());
     }
@@ -435,7 +425,7 @@ mod tests {
             let transaction = RefTransaction { incarnation, ..update("refs/tags/keep", 0, 1) };
             let mut state = two_subclusters();
             for step in [
-                Command::DeleteSubcluster { subcluster: "west".into(), is_retained: true },
+                Command::DeleteSubcluster { subcluster: "west".into() },
                 command([("west", Operation::Create(update(BOOT, 0, 2)))]),
             ] {
                 state = apply_command(&state, 2, &step).0;
@@ -448,7 +438,7 @@ mod tests {
 
     #[test]
     fn undeletion_needs_the_recorded_references_within_30_days() {
-        let deletion = Command::DeleteSubcluster { subcluster: "west".into(), is_retained: true };
+        let deletion = Command::DeleteSubcluster { subcluster: "west".into() };
         let deleted = apply_command(&two_subclusters(), 2, &deletion).0;
         let undelete = |now, boot| {
             let state = apply_command(&deleted, 3, &Command::Expire { now, audit_days: None }).0;

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::waiting::{MAX_CONTRIBUTIONS, MAX_RETAINED, MAX_WAITING};
 use crate::{
     ApiTokenChange, ChangeTransition, JoinTokenChange, NodeKeyChange, NodeKeyRejection,
-    OutboxChange, Overrides, Refs, SubclusterChange,
+    OutboxChange, SubclusterChange,
 };
 
 /// A change that every member applies.
@@ -37,17 +37,6 @@ pub enum Command {
     DeleteSubcluster {
         /// The name of the subcluster.
         subcluster: String,
-        /// Whether it can be undeleted, which it cannot if its repository was removed manually.
-        is_retained: bool,
-    },
-    /// Adopts a repository that an administrator has changed or added manually on a standalone server.
-    AdoptRepository {
-        /// The name of the repository's subcluster.
-        subcluster: String,
-        /// All of the repository's references.
-        refs: Refs,
-        /// The subcluster's overrides.
-        overrides: Overrides,
     },
     /// Creates, changes or removes an account if it still has its old value.
     ChangeAccount(AccountChange),
@@ -106,7 +95,6 @@ impl Command {
         match self {
             Self::ChangeSubclusters { .. }
             | Self::DeleteSubcluster { .. }
-            | Self::AdoptRepository { .. }
             | Self::ChangeAccount(_)
             | Self::ChangeNodeKeys(_)
             | Self::ChangeJoinTokens(_)
@@ -208,6 +196,8 @@ pub enum Rejection {
     },
     /// The new rollout state was computed from an outdated one.
     StaleRollouts(String),
+    /// The key of a server that is to be admitted belongs to the server with this name.
+    KeyInUse(String),
     /// The account does not have the expected old value.
     StaleAccount(String),
     /// The change would leave the cluster without an administrator.
@@ -312,6 +302,13 @@ impl ToMessage for Rejection {
             Self::StaleRollouts(name) => Message::new(format!(
                 "the rollout state of subcluster {name} was changed concurrently"
             )),
+            Self::KeyInUse(name) => Message::new(format!("this key belongs to member {name}"))
+                .note("the machine may be a clone, and members tell each other apart by their keys")
+                .hint(
+                    "stop ecconfigd on the new server, empty its /var/ecconfigd, start it and join \
+                     again",
+                )
+                .hint(format!("to rename {name}, first run `ecconfigd members remove {name}`")),
             Self::StaleAccount(name) => {
                 Message::new(format!("account \"{name}\" was changed concurrently"))
                     .note("nothing was changed; try again")

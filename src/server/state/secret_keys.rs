@@ -3,7 +3,7 @@
 //! The private halves never enter the log or the state, whose old versions stay on disk for an unknown time. Each
 //! member keeps them in one file, from which a destroyed key can be erased.
 
-use ecconfigd_git::refs::{Author, BOOT, PROPOSALS};
+use ecconfigd_git::refs::Author;
 use serde::{Deserialize, Serialize};
 
 use crate::{Refs, Rejection, State, StateTable};
@@ -107,30 +107,6 @@ impl SecretKeyTable {
             }
         }
     }
-
-    /// The keys of `copy` that this table has never had, as subcluster, recipient and record, oldest first.
-    pub fn unknown_in<'a>(&self, copy: &'a Self) -> Vec<(&'a str, &'a str, &'a SecretKeyRecord)> {
-        let mut keys = Vec::new();
-        for (row, record) in copy.0.iter() {
-            if record.is_usable()
-                && !self.0.contains_key(row)
-                && let Some((subcluster, recipient)) = row.split_once('/')
-            {
-                keys.push((subcluster, recipient, record));
-            }
-        }
-        keys.sort_by_key(|(_, _, record)| record.serial);
-        keys
-    }
-}
-
-impl State {
-    /// The references of a subcluster whose secrets can reach a node: `boot` and the proposals.
-    pub fn live_refs(&self, subcluster: &str) -> Refs {
-        let mut refs = self.refs_of(subcluster).unwrap_or_default();
-        refs.retain(|name, _| name == BOOT || name.starts_with(PROPOSALS));
-        refs
-    }
 }
 
 pub(crate) fn apply(state: &mut State, change: &SecretKeyChange) -> Result<(), Rejection> {
@@ -173,6 +149,8 @@ pub(crate) fn apply(state: &mut State, change: &SecretKeyChange) -> Result<(), R
 
 #[cfg(test)]
 mod tests {
+    use ecconfigd_git::refs::BOOT;
+
     use ecconfigd_git::protocol::Id;
     use ecconfigd_git::refs::RefUpdate;
 
@@ -276,10 +254,7 @@ mod tests {
 
     #[test]
     fn keys_survive_a_deletion_and_a_new_log() {
-        let deleted = after(
-            &rotated(),
-            &Command::DeleteSubcluster { subcluster: "west".into(), is_retained: true },
-        );
+        let deleted = after(&rotated(), &Command::DeleteSubcluster { subcluster: "west".into() });
         assert_eq!(recipients(&deleted.for_new_log()), ["new", "old"]);
     }
 }

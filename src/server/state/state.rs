@@ -6,6 +6,7 @@ use std::io;
 use ecconfigd_accounts::StoredAccount;
 use ecconfigd_base::state_format::OLDEST_FORMAT;
 use ecconfigd_git::protocol::Id;
+use ecconfigd_git::refs;
 use serde::{Deserialize, Serialize};
 
 use crate::audit::rate::AuditRates;
@@ -13,8 +14,8 @@ use crate::secret_keys::SecretKeyTable;
 use crate::table::StoredTable;
 use crate::traffic::TrafficTable;
 use crate::{
-    Admissions, ApiTokens, AuditIndex, Changes, DeletedSubcluster, JoinTokens, NodeKeys, Outbox,
-    Outcomes, Overrides, Pushers, StateRow, StateTable,
+    Admissions, ApiTokens, AuditIndex, Changes, Command, DeletedSubcluster, JoinTokens, LogHistory,
+    NodeKeys, Operation, Outbox, Outcomes, Overrides, Pushers, StateRow, StateTable,
 };
 
 const EPOCH: &str = "epoch";
@@ -70,6 +71,8 @@ pub struct State {
     pub outbox: Outbox,
     /// The time series of rollouts. No decision depends on them.
     pub traffic: TrafficTable,
+    /// The hashes of the last entries. No outcome depends on them.
+    pub history: LogHistory,
     /// Facts about the log itself. They are set when it is created.
     origin: StateTable<u64>,
 }
@@ -102,7 +105,7 @@ impl State {
     pub const WAITING_CHANGES: &str = "waiting_changes";
 
     /// All tables, with their names on disk.
-    fn tables(&mut self) -> [(&'static str, &mut dyn StoredTable); 23] {
+    fn tables(&mut self) -> [(&'static str, &mut dyn StoredTable); 24] {
         [
             (Self::SUBCLUSTERS, &mut self.subclusters),
             ("refs", &mut self.refs),
@@ -126,6 +129,7 @@ impl State {
             ("observed", &mut self.outbox.observed),
             ("notifications", &mut self.outbox.notifications),
             ("traffic", &mut self.traffic.0),
+            ("history", &mut self.history.0),
             ("origin", &mut self.origin),
         ]
     }
@@ -163,15 +167,22 @@ impl State {
         let mut state = self.clone();
         state.admissions = Admissions::default();
         state.outcomes = Outcomes::default();
+        state.history = LogHistory::default();
         state.origin = StateTable::default();
         // The new log's indexes start over, so its notifications would otherwise sort before these, or replace them.
         state.outbox.notifications = state.outbox.notifications.renumbered();
         state
     }
 
-    /// Identifies the log that this state belongs to. See [`ecconfigd_api::Assignment::epoch`].
+    /// Identifies the log that this state belongs to.
     pub fn epoch(&self) -> u64 {
         self.origin.get(EPOCH).copied().unwrap_or(0)
+    }
+
+    /// Changes whenever the servers are known to have lost part of a subcluster's history.
+    pub fn timeline(&self, subcluster: &str) -> u64 {
+        let rollout = self.overrides_of(subcluster).rollout;
+        self.epoch() + rollout.map_or(0, |rollout| rollout.epoch.reported_losses())
     }
 
     /// Sets the epoch of a new log from a random number.
@@ -269,9 +280,25 @@ impl State {
         self.has_subcluster(subcluster).then(|| refs.collect())
     }
 
+    /// The references of a subcluster whose secrets can reach a node: `boot` and the proposals.
+    pub fn live_refs(&self, subcluster: &str) -> Refs {
+        let mut live = self.refs_of(subcluster).unwrap_or_default();
+        live.retain(|name, _| name == refs::BOOT || name.starts_with(refs::PROPOSALS));
+        live
+    }
+
     /// The overrides of a subcluster; the default if it does not exist.
     pub fn overrides_of(&self, subcluster: &str) -> Overrides {
         self.overrides.get(subcluster).cloned().unwrap_or_default()
+    }
+
+    /// Whether a command is a step of the planner that stops pending changes.
+    pub fn stops_rollout(&self, command: &Command) -> bool {
+        command.subcluster_changes().iter().any(|change| {
+            let Operation::SetRollout(next) = &change.change else { return false };
+            let before = self.overrides_of(&change.subcluster).rollout;
+            before.is_some_and(|before| next.has_stopped_since(&before))
+        })
     }
 
     /// Replaces the references and overrides of a subcluster, creating it if necessary.

@@ -110,7 +110,7 @@ pub(crate) mod tests {
 
     #[test]
     fn deleted_subcluster_has_no_series() {
-        let delete = Command::DeleteSubcluster { subcluster: "west".into(), is_retained: true };
+        let delete = Command::DeleteSubcluster { subcluster: "west".into() };
         let log = [record("west", 1, 1), record("west-2", 1, 2), delete];
         let state = replay(&["west".into(), "west-2".into()], log);
         assert_eq!((ends(&state, "west"), ends(&state, "west-2")), (vec![], vec![2]));

@@ -1,10 +1,6 @@
 //! Health checks need no password, and reveal only the server's state.
 
-use std::fs;
-
-use nix::sys::signal::Signal;
-
-use crate::fixture::{Server, fails, succeeds};
+use crate::fixture::{Server, fails};
 
 #[test]
 fn livez_and_readyz_need_no_password() {
@@ -71,46 +67,4 @@ fn other_methods_and_authorization_schemes_do_not_bypass_authentication() {
     fails(
         server.git().at(server.url("/config")).run(&["ls-remote", &server.url("/config/default")]),
     );
-}
-
-#[test]
-fn readyz_reports_unreadable_repositories() {
-    let mut server = Server::start();
-    let reload = |server: &mut Server| {
-        server.signal(Signal::SIGHUP);
-        server.wait_for("READY=1");
-        let reply = server.curl_anonymous("/readyz").send();
-        (reply.status, reply.text())
-    };
-    for name in ["global", "default"] {
-        fs::rename(server.state("repo").join(name), server.state(name)).unwrap();
-        fs::create_dir(server.state("repo").join(name)).unwrap();
-        let (status, text) = reload(&mut server);
-        match name {
-            "global" => {
-                assert_eq!((status, &*text), (200, "ok, but 1 repository cannot be read\n"))
-            }
-            _ => assert_eq!(
-                (status, &*text),
-                (503, "unreadable: no repository can be read; see the server's log\n")
-            ),
-        }
-        assert_eq!(server.curl_anonymous("/livez").send().status, 200);
-    }
-    for name in ["global", "default"] {
-        fs::remove_dir(server.state("repo").join(name)).unwrap();
-    }
-    assert_eq!(
-        reload(&mut server),
-        (503, "unreadable: no repository can be read; see the server's log\n".into())
-    );
-    let pinged = succeeds(server.ecconfigd(&["ping"], ""));
-    assert!(
-        pinged.ends_with(" is running, but not ready: unreadable: no repository can be read; see the server's log\n"),
-        "{pinged}"
-    );
-    for name in ["global", "default"] {
-        fs::rename(server.state(name), server.state("repo").join(name)).unwrap();
-    }
-    assert_eq!(reload(&mut server), (200, "ok\n".into()));
 }

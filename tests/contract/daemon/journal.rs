@@ -1,6 +1,5 @@
 //! Structured journal entries. Each test replaces the journal's socket with its own, in a private mount namespace.
 
-use std::fs;
 use std::os::unix::net::UnixDatagram;
 use std::process::Command;
 use std::sync::mpsc::{Receiver, channel};
@@ -32,11 +31,11 @@ fn journal_entries_have_searchable_fields() {
     ] {
         assert_eq!(get(&entry, field), Some(value), "{field}: {entry:?}");
     }
-    fs::create_dir(server.state("repo/broken")).unwrap();
+    server.bare("default", &["update-ref", "refs/heads/boot", "boot~"]);
     server.signal(Signal::SIGHUP);
-    let entry = journal.wait_for("cannot read the repository of subcluster broken");
+    let entry = journal.wait_for("repository of subcluster default was changed");
     assert_eq!(get(&entry, "PRIORITY"), Some("3"));
-    assert_eq!(get(&entry, "SUBCLUSTER"), Some("broken"));
+    assert_eq!(get(&entry, "SUBCLUSTER"), Some("default"));
     let request = server.curl("/config/").send();
     assert_eq!(request.status, 200);
     let entry = journal.wait_for("GET /config/ from 127.0.0.1: 200");

@@ -13,9 +13,9 @@ use crate::fixture::{
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
-const ERRORS: [&str; 1] = ["cannot read the repository of subcluster broken"];
+const ERRORS: [&str; 1] = ["repository of subcluster default was changed"];
 
-const WARNINGS: [&str; 1] = ["the certificate in "];
+const WARNINGS: [&str; 2] = ["the certificate in ", "creating a new site"];
 
 const NOTICES: [&str; 9] = [
     "created account admin",
@@ -228,7 +228,7 @@ fn fatal_error_is_logged_at_every_level() {
     }
 }
 
-/// Returns the log of a run with an expiring certificate, a commit, a failed login, a request, a broken repository and
+/// Returns the log of a run with an expiring certificate, a commit, a failed login, a request, a manual change and
 /// a shutdown.
 fn log_of_full_run(level: u8) -> String {
     let prepare: Option<fn(&Path)> = Some(install_expiring_certificate);
@@ -236,7 +236,7 @@ fn log_of_full_run(level: u8) -> String {
     server.git().clone_of("default").push_file("default/a.txt", "a\n");
     assert_eq!(server.curl_anonymous("/config/").args(user("admin:wrong")).send().status, 401);
     assert_eq!(server.curl("/config/global/boot/msgc_server.conf").send().status, 200);
-    fs::create_dir(server.state("repo/broken")).unwrap();
+    server.bare("default", &["update-ref", "refs/heads/boot", "boot~"]);
     server.signal(Signal::SIGHUP);
     server.wait_for("READY=1");
     assert!(server.stop().success());

@@ -49,7 +49,7 @@ fn listen_is_ignored_with_a_warning_when_sockets_are_passed() {
     options.arguments = vec!["--listen".into(), address.to_string()];
     let server = Server::with(options);
     let log = server.log();
-    let warning = log.lines().find(|line| line.contains(" WARN ")).unwrap();
+    let warning = log.lines().rfind(|line| line.contains(" WARN ")).unwrap();
     assert!(warning.contains(&format!("--listen {address} is ignored")), "{warning}");
     assert!(warning.contains("config"), "{warning}");
 }

@@ -21,9 +21,7 @@ fn commit_is_recorded_with_its_credential_and_survives_the_loss_of_the_log() {
     assert_eq!(record["credential"], format!("token {}", token["id"].as_str().unwrap()));
     assert!(record["what"].as_str().unwrap().contains(&commit), "{record}");
 
-    server.stop();
-    fs::remove_dir_all(server.state("cluster")).unwrap();
-    let server = server.start_again(Options::default());
+    server.recover(|server| fs::remove_dir_all(server.state("cluster")).unwrap());
     assert_eq!(server.curl(query).send().json(), page);
     eventually("the new checksums are on record", || {
         server.curl("/audit?action=host").send().text().contains("recomputed the checksums")
@@ -74,6 +72,7 @@ fn records_expire_after_400_days() {
         fs::write(server.state(&format!("audit/{serial:012}.jsonl")), format!("{record}\n"))
             .unwrap();
     }
+    succeeds(server.ecconfigd(&["recover", "--force-new-cluster"], ""));
     let environment = vec![("ECCONFIGD_TEST_EXPIRY_INTERVAL_MS".into(), "50".into())];
     let server = server.start_again(Options { environment, ..Options::default() });
     eventually("only the oldest record has expired", || {

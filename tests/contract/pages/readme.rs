@@ -10,6 +10,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use crate::fixture::BINARY;
+use crate::fixture::first_start::without_new_site;
 use crate::fixture::page::{KillOnDrop, Terminal, type_page};
 
 const README: &str = include_str!("../../../README.md");
@@ -59,7 +60,8 @@ fn start_server(page: &str, dir: &Path) -> (KillOnDrop, String) {
     let mut server = KillOnDrop(command.spawn().unwrap());
     let mut banner = BufReader::new(server.0.stdout.take().unwrap()).lines().map(Result::unwrap);
     let console = banner.find(|line| line.contains("Console"));
-    assert_eq!(fs::read_to_string(log).unwrap(), "", "startup must print only the banner");
+    let log = without_new_site(&fs::read_to_string(log).unwrap());
+    assert_eq!(log, "", "startup must print only the banner");
     let port = console.unwrap().rsplit(':').next().unwrap().trim_end_matches('/').to_owned();
     (server, port)
 }

@@ -22,7 +22,7 @@ const PULL: &str = "mta mta1 pull --auto && mta mta2 pull --auto";
 
 #[test]
 fn the_recipes_work_as_printed() {
-    let server = Server::start();
+    let mut server = Server::start();
     let home = scratch_dir();
     let mut terminal = open_terminal(&server, home.path());
     let address = format!("localhost:{}", server.address.port());

@@ -4,7 +4,7 @@ use crate::fixture::machine::Machine;
 use crate::fixture::{Clone, Server};
 
 /// Imports a revision from noon of this day.
-fn import_on(server: &Server, day: &str, subcluster: &str, path: &str, content: &str) {
+fn import_on(server: &mut Server, day: &str, subcluster: &str, path: &str, content: &str) {
     let clone = server.git().clone_of(subcluster);
     commit_on(&clone, day, path, content);
     server.import_commits(subcluster, &clone);
@@ -21,12 +21,18 @@ fn commit_on(clone: &Clone, day: &str, path: &str, content: &str) {
 
 #[test]
 fn a_date_selects_revisions_of_the_subcluster_and_of_global() {
-    let server = Server::start();
+    let mut server = Server::start();
     let main = "default/ecelerity.conf";
-    import_on(&server, "2020-03-01", "global", "site.conf", "Retry_Interval = 111\n");
-    import_on(&server, "2020-03-01", "default", main, "include \"site.conf\"\n");
-    import_on(&server, "2020-03-03", "default", main, "include \"site.conf\"\nMax_Retries = 7\n");
-    import_on(&server, "2020-03-05", "global", "site.conf", "Retry_Interval = 222\n");
+    import_on(&mut server, "2020-03-01", "global", "site.conf", "Retry_Interval = 111\n");
+    import_on(&mut server, "2020-03-01", "default", main, "include \"site.conf\"\n");
+    import_on(
+        &mut server,
+        "2020-03-03",
+        "default",
+        main,
+        "include \"site.conf\"\nMax_Retries = 7\n",
+    );
+    import_on(&mut server, "2020-03-05", "global", "site.conf", "Retry_Interval = 222\n");
     let machine = Machine::of(&server);
 
     assert!(machine.ok("log --oneline --since 2020-03-03 --until 2020-03-03").starts_with("r3 "));
@@ -62,8 +68,8 @@ fn a_date_selects_revisions_of_the_subcluster_and_of_global() {
 
 #[test]
 fn revisions_are_dated_when_the_server_accepted_them() {
-    let server = Server::start();
-    import_on(&server, "2020-03-01", "default", "a.txt", "imported\n");
+    let mut server = Server::start();
+    import_on(&mut server, "2020-03-01", "default", "a.txt", "imported\n");
     let clone = server.git().clone_of("default");
     commit_on(&clone, "2020-03-02", "a.txt", "first\n");
     commit_on(&clone, "2020-03-03", "a.txt", "second\n");
@@ -81,8 +87,8 @@ fn revisions_are_dated_when_the_server_accepted_them() {
 
 #[test]
 fn undo_by_time_or_head_does_not_miss_a_later_change_to_global() {
-    let server = Server::start();
-    import_on(&server, "2020-03-01", "default", "a.txt", "imported\n");
+    let mut server = Server::start();
+    import_on(&mut server, "2020-03-01", "default", "a.txt", "imported\n");
     let machine = Machine::of(&server);
     machine.commit_file("a.txt", "good\n");
     machine.commit_file("global/b.txt", "bad\n");

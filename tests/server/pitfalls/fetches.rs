@@ -3,7 +3,7 @@
 use std::fs;
 
 use crate::fixture::post::{fetch_v2, line, lines, packets, post};
-use crate::fixture::{Clone, Curl, Reply, Server, fails, succeeds};
+use crate::fixture::{Clone, Curl, Reply, Server, eventually, fails, succeeds};
 
 #[test]
 fn pitfall_1_packets_are_large_and_never_gzipped() {
@@ -64,9 +64,9 @@ fn pitfall_2_malformed_request_is_reported_by_the_status() {
 
 #[test]
 fn pitfall_2_damaged_repository_returns_an_error_instead_of_a_partial_pack() {
-    let server = Server::start();
-    server.unpack("default");
-    let server = server.restart();
+    let mut server = Server::start();
+    // The new log lacks the packs, so it cannot repair the damage.
+    server.recover(|server| server.unpack("default"));
     // It must not have been cloned yet, or the server could send a cached pack.
     let [head, file] = ["boot", "boot:default/ecelerity.conf"]
         .map(|name| server.bare("default", &["rev-parse", name]).trim().to_owned());
@@ -75,14 +75,14 @@ fn pitfall_2_damaged_repository_returns_an_error_instead_of_a_partial_pack() {
     fs::rename(&object, &saved).unwrap();
     for git in server.gits(&["0", "1", "2"]) {
         let stderr = fails(git.run(&["clone", &git.url("default"), "x"]));
-        assert!(stderr.contains("500"), "{stderr}");
+        assert!(stderr.contains("error: 50"), "{stderr}");
     }
     let reply = fetch(&server, &head);
-    assert_eq!(reply.status, 500);
+    assert!(reply.status >= 500);
     assert!(reply.text().contains("journalctl -u ecconfigd"), "{}", reply.text());
-    assert!(server.log().contains(&file), "the log does not name the missing object");
+    server.wait_for_log("\"default/ecelerity.conf\" is missing");
     fs::rename(&saved, &object).unwrap();
-    assert_eq!(fetch(&server, &head).status, 200);
+    eventually("the commit is served again", || fetch(&server, &head).status == 200);
 }
 
 #[test]

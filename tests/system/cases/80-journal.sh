@@ -9,10 +9,10 @@ git_admin clone --quiet "$(repository)" "$clone"
 
 # Restarts at a log level, and triggers one event for each priority that the server uses.
 provoke() { # LEVEL
-    # 3, an error: a repository that cannot be read.
-    in_host mv /var/ecconfigd/repo/global/HEAD /var/ecconfigd/repo/global/HEAD.away
+    # 3, an error: a directory that is no subcluster.
+    in_host mkdir /var/ecconfigd/repo/stray
     in_host env EXTRA_ARGS="--log-level $1" /etc/init.d/ecconfigd restart >/dev/null
-    in_host mv /var/ecconfigd/repo/global/HEAD.away /var/ecconfigd/repo/global/HEAD
+    in_host rmdir /var/ecconfigd/repo/stray
     # 5, a notice.
     commit "$clone" "default/level$1.conf" "level $1" 2>/dev/null
     # 6, info.

@@ -70,9 +70,9 @@ check_within 20 "two machines use the same key" two_machines_pull
 check "a CONFLICT" curl_as admin --request PUT "$server/subclusters/default/conflict"
 check "the CONFLICT is resolved" curl_as admin --request DELETE "$server/subclusters/default/conflict"
 
-in_host mv /var/ecconfigd/repo/global/HEAD /var/ecconfigd/repo/global/HEAD.away
+in_host mkdir /var/ecconfigd/repo/stray
 check "a repository that cannot be read" in_host systemctl restart ecconfigd
-in_host mv /var/ecconfigd/repo/global/HEAD.away /var/ecconfigd/repo/global/HEAD
+in_host rmdir /var/ecconfigd/repo/stray
 
 in_host fallocate --length 1G /var/ecconfigd/filler 2>/dev/null || true
 in_host sh -c 'cat /dev/zero >>/var/ecconfigd/filler' 2>/dev/null || true
@@ -101,10 +101,12 @@ check_within 10 "the connection limit is reached" is_explained "The connection l
 kill "$!" 2>/dev/null || true
 
 check "the service is stopped" in_host systemctl stop ecconfigd.socket ecconfigd.service
-in_host runuser -u ecuser -- sh -c \
-    'echo 0123456789012345678901234567890123456789 >/var/ecconfigd/repo/default/refs/heads/boot'
-check "a repository whose ref points to a missing commit" in_host systemctl start ecconfigd
-check_within 10 "the missing revisions are reported" is_explained "Subcluster default is missing"
+bare=(git --git-dir "$(state_dir)/repo/default" -c safe.directory='*' -c user.name=root -c user.email=root@localhost)
+"${bare[@]}" commit-tree -m 'By hand' -p boot 'boot^{tree}' >"$WORK/manual-commit"
+cp "$WORK/manual-commit" "$(state_dir)/repo/default/refs/heads/boot"
+chown -R --reference="$(state_dir)" "$(state_dir)/repo"
+check "a repository with a commit that the log lacks" in_host systemctl start ecconfigd
+check_within 10 "the commit is reported" is_explained "Changes are missing from the replication log"
 check "the service is stopped again" in_host systemctl stop ecconfigd.socket ecconfigd.service
 
 # systemd never passes a zero interval, and the watchdog timer panics on one.

@@ -279,11 +279,13 @@ pub enum Impairment {
     Removed,
     /// The server's key differs from the one that the other members know.
     UnknownKey,
+    /// Other members have another history, and no majority has that of this server.
+    Diverged,
     /// The server cannot write to its disk, or cannot apply a committed entry.
     Stuck,
     /// The server has too little disk space to accept changes.
     DiskFull,
-    /// The server has no repository that it can read.
+    /// The server cannot read `global`, or cannot read any of the other repositories.
     Unreadable,
     /// Neither the server nor any member that it reaches has a leader with a quorum.
     NoLeader,
@@ -303,6 +305,7 @@ impl Impairment {
             Self::Joining => "joining",
             Self::Removed => "removed",
             Self::UnknownKey => "unknown-key",
+            Self::Diverged => "diverged",
             Self::Stuck => "stuck",
             Self::DiskFull => "disk-full",
             Self::NoLeader => "no-leader",
@@ -320,15 +323,20 @@ impl Impairment {
             Self::UnknownKey => {
                 "the server's key has changed; to rejoin, run `eccfg join HOST` on it, or on the only member `ecconfigd recover --force-new-cluster`"
             }
+            Self::Diverged => {
+                "its history differs from that of other members, so it accepts no changes; start all members, and if no majority agrees, run `ecconfigd recover` on the one whose data is to stay"
+            }
             Self::Stuck => "cannot store or apply a change; check the server's disk and its log",
             Self::DiskFull => "not enough disk space to accept changes",
             Self::NoLeader => {
-                "cannot reach a majority of the cluster's servers, so commits fail; mail is not affected"
+                "cannot reach a majority of the cluster's servers, so commits fail; mail is not affected; if they cannot return, run `ecconfigd recover`"
             }
             Self::CutOff => {
                 "connections with the leader or with most members fail; check the firewall and the network"
             }
-            Self::Unreadable => "no repository can be read; see the server's log",
+            Self::Unreadable => {
+                "cannot read the repositories that nodes need; see the server's log"
+            }
             Self::Behind => "has not applied the cluster's latest changes",
             Self::Other => "reports a problem that this version of ecconfigd does not recognize",
         }
@@ -419,9 +427,10 @@ mod tests {
     #[test]
     fn impairment_has_the_same_word_in_text_and_json() {
         use Impairment::*;
-        for impairment in
-            [Joining, Removed, UnknownKey, Stuck, DiskFull, Unreadable, NoLeader, CutOff, Behind]
-        {
+        for impairment in [
+            Joining, Removed, UnknownKey, Diverged, Stuck, DiskFull, Unreadable, NoLeader, CutOff,
+            Behind,
+        ] {
             assert_eq!(serde_json::to_value(impairment).unwrap(), impairment.word());
         }
         assert_eq!(serde_json::from_str::<Impairment>("\"new\"").unwrap(), Other);

@@ -23,6 +23,7 @@
 
 mod change;
 mod command;
+mod epoch;
 mod gates;
 mod nodes;
 mod plan;
@@ -42,6 +43,7 @@ pub use change::{
     ChangeLog, ChangeOptions, ChangePart, CommittedChange, PendingChange, pending_changes, reverted,
 };
 pub use command::{CommandError, PlannerCommand};
+pub use epoch::Epoch;
 pub use nodes::{MAX_TABLE_SERIES, NodeObservation, NodeTable};
 pub use plan::groups_of;
 pub use planner::{Planner, PlannerInput, PlannerStep, RolloutEvent};

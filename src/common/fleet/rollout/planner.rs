@@ -11,6 +11,7 @@ use ecconfigd_settings::Settings;
 
 use super::change::{ChangeLog, PendingChange};
 use super::command::{self, CommandError, PlannerCommand};
+use super::epoch::{self, Epoch};
 use super::nodes::{NodeObservation, NodeTable};
 use super::progress::{Tally, Timers};
 use super::state::{RolloutState, RolloutStates, stable_global};
@@ -27,7 +28,7 @@ pub struct PlannerInput<'a> {
     pub is_clock_confirmed: bool,
     /// When this leader began to collect reports.
     pub leading_since: Timestamp,
-    /// See [`ecconfigd_api::Assignment::epoch`].
+    /// The epoch of the log, which changes with a restore or a recovery.
     pub epoch: u64,
     /// The replicated state of the subclusters in `heads`.
     pub states: &'a RolloutStates,
@@ -48,6 +49,8 @@ pub struct PlannerInput<'a> {
     pub keys: &'a BTreeMap<String, usize>,
     /// Whether any node has a key. Reports without one then do not count.
     pub requires_keys: bool,
+    /// Given a subcluster and the name of a node, the ID of its valid key there.
+    pub key_of: &'a dyn Fn(&str, &str) -> Option<String>,
     /// The changes up to `heads`.
     pub log: &'a dyn ChangeLog,
 }
@@ -123,6 +126,8 @@ pub enum RolloutEvent {
     Stopped(RolloutStop),
     /// The hold on this node expired.
     HoldExpired(String),
+    /// This node has had a later assignment than the servers know, so a new epoch has begun.
+    WentBack(String),
 }
 
 /// The leader's timers, by subcluster. They are not replicated: a new leader starts its deadlines over, so that time
@@ -203,7 +208,7 @@ impl Planner {
 }
 
 impl<'a> Draft<'a> {
-    /// Gives a state to each subcluster that has none, and applies a restore and the holds that have expired.
+    /// Gives a state to each subcluster that has none, and applies a new epoch and the holds that have expired.
     fn new(input: &'a PlannerInput<'a>) -> Self {
         let mut draft = Self { input, states: input.states.clone(), events: Vec::new() };
         let global = stable_global(input.states.values());
@@ -211,13 +216,12 @@ impl<'a> Draft<'a> {
             let Some(newest) = input.newest(name) else { continue };
             // The first revision is stable at once, because there is nothing to return to.
             let first = Release { global: global.unwrap_or(newest.global), ..newest };
-            let new = || RolloutState { epoch: input.epoch, ..RolloutState::new(first) };
+            let epoch = || Epoch::first(input.epoch, name, first.own.commit);
+            let new = || RolloutState { epoch: epoch(), ..RolloutState::new(first) };
             draft.states.entry(name.clone()).or_insert_with(new);
         }
         draft.for_each(|mut subcluster| {
-            if std::mem::replace(&mut subcluster.state.epoch, input.epoch) != input.epoch {
-                stops::stop_after_restore(&mut subcluster);
-            }
+            epoch::update(&mut subcluster);
             if input.is_clock_confirmed {
                 command::end_expired_holds(&mut subcluster);
             }
@@ -256,19 +260,24 @@ impl<'a> Draft<'a> {
         for (name, state) in &mut self.states {
             state.serial += 1;
             if stored.get(name).is_none_or(|before| changes_assignments(before, state)) {
-                state.generation += 1;
+                state.begin_generation(self.input.now);
             }
         }
         PlannerStep { changes: self.states, events: self.events }
     }
 }
 
-/// Whether any node's assignment differs, other than because the same rollout has reached it.
+/// Whether any node's assignment differs, other than because the same rollout has reached it. A pause counts too, so
+/// that the nodes can reveal its loss.
 fn changes_assignments(before: &RolloutState, after: &RolloutState) -> bool {
+    let is_paused = |state: &RolloutState| {
+        state.rollout.as_ref().is_some_and(|rollout| rollout.paused_by.is_some())
+    };
     before.stable_assignment() != after.stable_assignment()
         || before.candidate() != after.candidate()
         || before.released() != after.released()
         || !before.held.keys().eq(after.held.keys())
+        || is_paused(after) && !is_paused(before)
 }
 
 impl SubclusterDraft<'_> {

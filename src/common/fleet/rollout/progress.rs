@@ -237,7 +237,8 @@ fn progress_in_wave(
     let candidate = rollout.candidate.id();
     // A response to another candidate, or from before a retry or a restore, says nothing about this rollout.
     let response = agent.handled.filter(|handled| {
-        (handled.epoch, handled.retries, handled.release) == (input.epoch, state.retries, candidate)
+        (handled.epoch, handled.retries, handled.release)
+            == (state.epoch.number, state.retries, candidate)
     });
     let is_held = state.is_held(&report.node);
     let was_unhealthy = rollout.unhealthy.contains(&bucket);

@@ -10,11 +10,13 @@ use ecconfigd_api::{
     RolloutOutcome, RolloutRecord, RolloutStop, Timestamp, WaveRecord, WaveVerdict,
     WithdrawnRevisions,
 };
+use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_settings::Settings;
 use serde::{Deserialize, Serialize};
 
 use super::change::PendingChange;
+use super::epoch::Epoch;
 use super::plan::{self, Wave, bucket_of};
 
 /// Maximum number of finished rollouts that are remembered.
@@ -38,11 +40,13 @@ pub type RolloutStates = BTreeMap<String, RolloutState>;
 pub struct RolloutState {
     /// Incremented by each change, so that a change that is based on an outdated state is rejected.
     pub serial: u64,
-    /// The [`Assignment::epoch`] in which the planner last changed this state.
-    pub(super) epoch: u64,
-    /// Incremented by each change that all nodes should see. Reaching more nodes is not such a change, because it would
-    /// end every long poll each time.
+    /// Within it, `generation` orders the assignments.
+    pub epoch: Epoch,
+    /// Raised by each change that all nodes should see. Reaching more nodes is not such a change, because it would end
+    /// every long poll each time.
     pub(super) generation: u64,
+    /// The last few before it, oldest first.
+    pub(super) earlier_generations: Vec<u64>,
     /// The last release whose rollout completed.
     pub stable: Release,
     /// The newest release that the planner has seen. It is the stable one unless changes are pending.
@@ -129,8 +133,9 @@ impl RolloutState {
     pub fn new(stable: Release) -> Self {
         Self {
             serial: 0,
-            epoch: 0,
+            epoch: Epoch::default(),
             generation: 0,
+            earlier_generations: Vec::new(),
             stable,
             newest: stable,
             has_queued: false,
@@ -147,12 +152,21 @@ impl RolloutState {
         }
     }
 
-    /// A state that assigns `stable` to all nodes, for a subcluster without a stored one.
-    pub fn stand_in(stable: Release, epoch: u64, settings: &Settings, subcluster: &str) -> Self {
-        // `global` never gets a stored state, so its revisions have to order its assignments.
-        let generation = if subcluster == GLOBAL { stable.global.revision } else { 0 };
+    /// A state that assigns `stable` to all nodes, for a subcluster without a stored one. `log` is the log's epoch.
+    pub fn stand_in(stable: Release, log: u64, settings: &Settings, subcluster: &str) -> Self {
+        // `global` never gets a stored state, so its revisions have to order its assignments within one epoch.
+        let (commit, generation) = match subcluster {
+            GLOBAL => (Id::ZERO, stable.global.revision),
+            _ => (stable.own.commit, 0),
+        };
+        let epoch = Epoch::first(log, subcluster, commit);
         let bake = plan::bake(settings.rollout.of(subcluster), true);
         Self { epoch, generation, bake, ..Self::new(stable) }
+    }
+
+    /// Whether the planner has seen this state in the log with this epoch. It has not right after a restore.
+    pub fn is_planned_in(&self, log: u64) -> bool {
+        self.epoch.log == log
     }
 
     /// The assignment of `node`, whose name must be lowercase. The caller adds the settings.
@@ -178,7 +192,7 @@ impl RolloutState {
         withdrawn.own.extend(own.map(open_range));
         withdrawn.global.extend(global.map(open_range));
         Assignment {
-            epoch: self.epoch,
+            epoch: self.epoch.number,
             generation: 2 * self.generation,
             release: self.stable,
             stable: self.stable,
@@ -229,6 +243,11 @@ impl RolloutState {
     /// The oldest stop that holds back pending changes.
     pub fn stop(&self) -> Option<&RolloutStop> {
         self.stops.first().map(|stop| &stop.details)
+    }
+
+    /// Whether this state has a stop or an epoch that `before` lacks.
+    pub fn has_stopped_since(&self, before: &Self) -> bool {
+        self.stops.len() > before.stops.len() || self.epoch != before.epoch
     }
 
     /// How a node has failed, if that caused a stop which is still in effect. Its name must be lowercase.

@@ -17,8 +17,6 @@ use super::state::{RolloutState, RolloutStates, Stop};
 const MAX_DESCRIBED: usize = 3;
 /// Maximum number of failed nodes whose names are stored with a stop.
 const MAX_NAMED: usize = 1000;
-/// Stands in for an account in [`RolloutStop::aborted_by`]. Account names contain no spaces.
-const ABORTED_BY_RESTORE: &str = "a restore";
 
 /// Why a rollout stops.
 #[derive(Debug, PartialEq, Eq)]
@@ -39,12 +37,11 @@ pub(super) fn stop_rollout(draft: &mut SubclusterDraft<'_>, cause: StopCause) {
     draft.state.end_rollout(RolloutOutcome::Stopped, draft.input.now);
 }
 
-/// Stops the pending changes that are not in a direct rollout. A backup lacks the stops and undos that came after it, so
-/// a person decides whether they continue.
-pub(super) fn stop_after_restore(draft: &mut SubclusterDraft<'_>) {
+/// Stops all changes after `base`. `by` stands in for an account in [`RolloutStop::aborted_by`], and must contain a
+/// space, because account names do not.
+pub(super) fn stop_pending(draft: &mut SubclusterDraft<'_>, base: Release, by: String) {
     let newest = draft.input.newest(draft.name).unwrap_or(draft.state.newest);
-    let cause = StopCause::Aborted { by: ABORTED_BY_RESTORE.to_owned() };
-    stop(draft, draft.state.released(), newest, cause);
+    stop(draft, base, newest, StopCause::Aborted { by });
 }
 
 /// Stops the changes from `base` to `release` that are not stopped yet, and ends the rollout if it has one of them.

@@ -8,7 +8,7 @@ use ecconfigd_base::print;
 use ecconfigd_fleet::rollout::stable_global;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_replication::{Cut, stored_secret_keys};
+use ecconfigd_replication::{Cut, is_new_installation, lost_log, stored_secret_keys};
 use ecconfigd_repository::BOOT;
 use ecconfigd_subversion::import::{self, SecretHandling, SvnExport};
 
@@ -18,13 +18,20 @@ use crate::daemon::failure::Failure;
 
 /// The last commit of a subcluster that Subversion may get. Its nodes all install the newest revision and never revert,
 /// so that must be one whose rollout is complete. `None` if no server has run here, so that nothing was held back.
-pub(super) fn stable_commit(cut: &Cut, name: &str) -> Result<Option<Id>, Failure> {
-    if let Some(cause) = &cut.lost_log {
+pub(super) fn stable_commit(
+    layout: &Layout,
+    cut: Option<&Cut>,
+    name: &str,
+) -> Result<Option<Id>, Failure> {
+    let Some(Cut { state, .. }) = cut else {
+        if is_new_installation(layout) {
+            return Ok(None);
+        }
+        let cause = lost_log(layout, "is missing or damaged");
         return Err(Failure::data(
-            Message::new("cannot determine which revisions are stable").detail(cause),
+            Message::new("cannot determine which revisions are stable").because(cause),
         ));
-    }
-    let Some(state) = &cut.state else { return Ok(None) };
+    };
     let rollout = |subcluster: &str| state.overrides_of(subcluster).rollout;
 
     // Subversion has one `global` for all subclusters, so some would get it too early, or get half of a change.

@@ -110,7 +110,7 @@ fn dumps_to_export(
     }
     let cut = Cut::of_stopped(layout).map_err(Failure::data)?;
     let prepare = |subcluster: String| {
-        let stable = export::stable_commit(&cut, &subcluster)?;
+        let stable = export::stable_commit(layout, cut.as_ref(), &subcluster)?;
         let export = export::prepare(layout, &subcluster, stable, options.secrets)?;
         Ok(Dump { subcluster, export })
     };

@@ -268,7 +268,7 @@ impl LiveChange<'_> {
         let timer = WorkTimer::start();
         let mut skipped = 0;
         for (name, snapshot) in self.store.snapshots() {
-            let subcluster = self.store.get_if_open(name.as_str()).and_then(Result::ok);
+            let subcluster = self.store.get(name.as_str()).ok();
             let (Some(subcluster), Some(head)) = (subcluster, snapshot.head) else { continue };
             let is_other_half = self.other_half.is_some_and(|half| *half.subcluster.name() == name);
             let policy = self.settings.validation.of(name.as_str());
@@ -358,7 +358,7 @@ impl LiveChange<'_> {
                 _ if name.as_str() == GLOBAL => paths_of(new, cache)?,
                 Some(half) => paths_of(RevisionTree::of(half.repository, half.new)?, cache)?,
                 None => {
-                    let open = self.store.get_if_open(name.as_str()).and_then(Result::ok);
+                    let open = self.store.get(name.as_str()).ok();
                     // Without its files, a rule for them would seem to match nothing.
                     let Some(subcluster) = open else { return Ok(Findings::default()) };
                     let head = subcluster.snapshot().head.map_or(Id::ZERO, |head| head.commit);

@@ -41,7 +41,7 @@ pub(super) use live_change::{LiveChange, OtherHalf};
 pub use proposal::check_proposal;
 pub use rules::ClusterFacts;
 pub use site_cache::MAX_SITE_BYTES;
-pub use whole_subcluster::{SubclusterReport, check_applied, check_new};
+pub use whole_subcluster::{SubclusterReport, check_new};
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};

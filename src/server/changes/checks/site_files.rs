@@ -43,7 +43,7 @@ pub(super) fn with_global<T>(
     store: &Store,
     work: impl FnOnce(Option<RevisionTree<'_>>) -> Result<T, Error>,
 ) -> Result<T, Error> {
-    let Some(Ok(global)) = store.get_if_open(GLOBAL) else { return work(None) };
+    let Ok(global) = store.get(GLOBAL) else { return work(None) };
     let Some(head) = global.snapshot().head else { return work(None) };
     global.read(|repository| work(Some(RevisionTree::of(repository, head.commit)?)))
 }

@@ -4,9 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use ecconfigd_git::libgit2;
-use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_policy::access::Actor;
 use ecconfigd_repository::{BOOT, Error, RepositoryFiles, SubclusterName, ref_on_disk};
 use ecconfigd_settings::{RuleSurvey, SettingsProblem};
 use ecconfigd_validation::{Report, Site, validate_all};
@@ -14,7 +12,7 @@ use git2::{ErrorCode, Repository};
 
 use super::rules::{paths_of, warnings_of};
 use super::site_files::{RevisionTree, SiteFiles, with_global};
-use super::{AnalysisCache, Findings, LiveChange};
+use super::{AnalysisCache, Findings};
 use crate::settings::settings_at;
 use crate::{ConfigStore, PreparedChange, active_settings};
 
@@ -104,27 +102,5 @@ pub fn check_new(
             _ => SiteFiles::list(Some(own), global, &store.checks.analyses)?,
         };
         Ok(Findings::new(&validate_all(&Site::read(&files)?, policy), &files))
-    })
-}
-
-/// Validates a change to the live configuration after it has been applied. Blocks.
-pub fn check_applied(store: &ConfigStore, name: &str, old: Id, new: Id) -> Result<Findings, Error> {
-    let subcluster = store.get(name)?;
-    let active = active_settings(store)?;
-    subcluster.read(|repository| {
-        // After a manual ref update, the old commit may have been pruned.
-        let old = if repository.find_commit(old.into()).is_ok() { old } else { Id::ZERO };
-        LiveChange {
-            store,
-            settings: &active.settings,
-            subcluster: &subcluster,
-            repository,
-            old,
-            new,
-            other_half: None,
-            actor: Actor::Root,
-            cluster: None,
-        }
-        .check()
     })
 }

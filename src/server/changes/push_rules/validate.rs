@@ -28,6 +28,8 @@ use crate::{ClusterFacts, ConfigStore, Findings, active_settings};
 
 /// Maximum number of changed paths that are listed for the log.
 const MAX_PATHS: usize = 20;
+/// Above this size, a repository takes no more tags and side branches, with which one token could fill the disk.
+const MAX_REPOSITORY_BYTES: u64 = 2 << 30;
 
 /// The account that is pushing.
 #[derive(Clone, Copy, Debug)]
@@ -307,6 +309,12 @@ impl PushValidator<'_> {
         // git cannot have both `proposals` and `proposals/NAME`, so this branch would block them all.
         if [CANCELLED, PROPOSALS].iter().any(|prefix| prefix.strip_suffix('/') == Some(name)) {
             return reject("branch name is reserved for proposals");
+        }
+        if !ref_names::is_protected(name) && self.subcluster.pack_bytes()? > MAX_REPOSITORY_BYTES {
+            return reject(
+                Message::new("the repository exceeds 2 GiB, so only boot and running accept pushes")
+                    .hint("delete large branches and tags, then see \"A repository is too large\" in troubleshooting.md"),
+            );
         }
 
         self.validate_objects(command).or_else(|error| reject(reason_for(error)?))

@@ -57,7 +57,7 @@ pub(super) fn node_link(name: &str) -> Phrase {
 
 /// The number of the revision that a node has checked out.
 pub(super) fn revision_of(visit: &Visit, half: InstalledCommit<'_>) -> Option<u64> {
-    visit.app.store.get_if_open(half.subcluster)?.ok()?.revision_of(half.commit)
+    visit.app.store.get(half.subcluster).ok()?.revision_of(half.commit)
 }
 
 /// A link to the revision that a node has checked out.

@@ -7,6 +7,7 @@ mod gate_warning;
 mod leaderless;
 mod observer;
 mod sender;
+mod servers;
 mod waiting;
 
 use std::sync::Arc;
@@ -40,8 +41,7 @@ pub(crate) async fn run(app: Arc<App>) {
             || outbox.observed("").next().is_some()
             || outbox.notifications().any(|(_, notification)| !notification.is_finished);
         // Without the settings, all receivers would appear to have been removed.
-        let has_settings =
-            app.store.get_if_open(ecconfigd_momentum::GLOBAL).is_some() && !active.is_locked();
+        let has_settings = app.store.get(ecconfigd_momentum::GLOBAL).is_ok() && !active.is_locked();
         if is_needed && has_settings && app.log.impairment().is_none() {
             // A partitioned or newly elected leader may not know what has already been sent.
             let is_leader = app.log.is_leader() && app.log.catch_up().await.is_ok();

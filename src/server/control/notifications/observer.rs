@@ -14,7 +14,7 @@ use ecconfigd_settings::{EventKind, EventReceiver};
 use strum::VariantArray;
 
 use super::gate_warning::GateWarning;
-use super::waiting;
+use super::{servers, waiting};
 use crate::app::App;
 use crate::fleet::{self, FleetRow};
 use crate::node_reports::{self, AllReports};
@@ -50,19 +50,19 @@ impl Observer {
         reports: Option<&AllReports>,
     ) -> Vec<OutboxChange> {
         let mut changes = Vec::from_iter(self.certificate());
+        changes.extend(servers::own_alerts(self));
         if !is_leader {
             return changes;
         }
 
         let store = &self.app.store;
-        for subcluster in
-            store.names().iter().filter_map(|name| store.get_if_open(name.as_str())?.ok())
-        {
+        for subcluster in store.names().iter().filter_map(|name| store.get(name.as_str()).ok()) {
             changes.extend(self.commits(&subcluster));
             changes.extend(self.stopped_rollout(subcluster.name().as_str()));
             changes.extend(self.gate_warning(subcluster.name().as_str()));
         }
         changes.extend(waiting::detect(self));
+        changes.extend(servers::detect(self));
         if let Some(reports) = reports {
             let rows = fleet::rows(&self.app, &reports.reports);
             changes.extend(self.nodes(&rows, reports).into_iter().flatten());
@@ -213,7 +213,7 @@ impl Observer {
         } else {
             (name, stop.release.own)
         };
-        let subcluster = self.app.store.get_if_open(repository)?.ok()?;
+        let subcluster = self.app.store.get(repository).ok()?;
         let info = browse::revision_info(&subcluster, stopped.revision).ok()?;
         let wave = stop.wave.map(|wave| format!(" in wave {wave}")).unwrap_or_default();
         let origin = if repository == name { String::new() } else { format!(" in {name}") };

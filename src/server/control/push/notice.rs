@@ -237,7 +237,7 @@ impl RolloutNotice<'_> {
             else {
                 continue;
             };
-            let subcluster = app.store.get_if_open(name).and_then(Result::ok);
+            let subcluster = app.store.get(name).ok();
             let info =
                 subcluster.and_then(|subcluster| browse::revision_info(&subcluster, revision).ok());
             let Some(info) = info else { continue };

@@ -88,11 +88,11 @@ impl ChangeLog for RecordedChanges<'_> {
     }
 
     fn revision(&self, name: &str, commit: Id) -> Option<u64> {
-        self.app.store.get_if_open(name)?.ok()?.revision_of(commit)
+        self.app.store.get(name).ok()?.revision_of(commit)
     }
 
     fn changed_files(&self, name: &str, from: Id, to: Id) -> Option<BTreeSet<String>> {
-        let subcluster = self.app.store.get_if_open(name)?.ok()?;
+        let subcluster = self.app.store.get(name).ok()?;
         let keys = || Keyring::of(&self.app.log).private_keys(name);
         let files = secrets::changed_plaintexts(&subcluster, from, to, keys);
         files.inspect_err(|error| tracing::debug!("cannot compare {to} of {name}: {error}")).ok()

@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::requests::{PlannerJob, PlannerRequest, PlannerResponse, RETRY_INTERVAL};
 use super::step::{LeaderState, PendingRequests};
+use super::view::stored_state;
 use crate::app::App;
 use crate::blocking_work;
 use crate::changes::ChangeListener;
@@ -64,8 +65,9 @@ async fn lead(app: &Arc<App>, queue: &mut Receiver<PlannerJob>) {
         if leader.has_clock_stepped(app) {
             return;
         }
+        is_due |= jobs.iter().any(|job| has_later_assignment(app, &job.request));
         let (requests, has_news) = sort_jobs(&mut leader, jobs);
-        // Without a next step, no rollout is in progress, so a report cannot change anything.
+        // Without a next step, no rollout is in progress, so no other report can change anything.
         if let Some(due) = due {
             is_due |= has_news || due <= Instant::now();
         }
@@ -95,6 +97,15 @@ async fn lead(app: &Arc<App>, queue: &mut Receiver<PlannerJob>) {
             blocking_work::run(move || (leader.plan(&worker, requests), leader)).await;
         due = needs_tick.then(|| Instant::now() + TICK);
     }
+}
+
+/// Whether a request has the report of a node that is ahead of the stored state.
+fn has_later_assignment(app: &App, request: &PlannerRequest) -> bool {
+    let PlannerRequest::Reports(batch) = request else { return false };
+    batch.observations.iter().any(|(_, node)| {
+        let known = node.agent.handled.zip(stored_state(app, &node.subcluster));
+        known.is_some_and(|(seen, state)| node.has_key && state.is_older_than(&seen))
+    })
 }
 
 /// Records the reports among the jobs. Returns the other jobs, and whether a report may affect a rollout.

@@ -48,8 +48,11 @@ pub(crate) use self::reports::send_reports;
 pub(crate) use self::requests::PlannerLink;
 pub(crate) use self::series::store_series;
 pub use self::series::traffic;
+pub(crate) use self::step::went_back;
 pub(crate) use self::submission::{is_anything_ahead, prepare_for_change};
-pub use self::view::{SubclusterRollout, history, local_status, local_statuses, planned, state_of};
+pub use self::view::{
+    SubclusterRollout, await_new_epoch, history, local_status, local_statuses, planned, state_of,
+};
 pub(crate) use self::view::{reached_by, time_zones};
 
 /// After this time without a response from the leader, the status has no nodes and deadlines.

@@ -193,7 +193,7 @@ impl LeaderState {
         let snapshots = view::snapshots(app);
         let settings = &active_settings(&app.store)?.settings;
         // The settings are those of the newest revision, which must still be the one in `snapshots`.
-        let newest = app.store.get_if_open(GLOBAL).and_then(|global| global.ok()?.snapshot().head);
+        let newest = app.store.get(GLOBAL).ok().and_then(|global| global.snapshot().head);
         if newest != snapshots.get(GLOBAL).and_then(|global| global.head) {
             return Ok(StepResult::Outdated);
         }
@@ -233,6 +233,10 @@ impl LeaderState {
             has_asked_all_members: self.reports.has_asked(&members),
             has_heard_all_members: self.reports.has_heard(&members),
             keys: &count_keys(&state, &states),
+            key_of: &|subcluster, node| {
+                let (id, key) = state.node_keys.of_node(node)?;
+                (key.own_subcluster() == subcluster).then(|| id.clone())
+            },
             requires_keys: state.node_keys.valid().next().is_some(),
             log: &RecordedChanges { app, changes: &state.changes, cache: &self.cache },
         };
@@ -322,6 +326,15 @@ fn store(
         .map(drop)
 }
 
+/// The alert for [`RolloutEvent::WentBack`].
+pub(crate) fn went_back(subcluster: &str, node: &str) -> String {
+    format!(
+        "Node {node} has had a later assignment of {subcluster} than the servers know, so they have \
+         lost changes, probably because a disk was reverted. Pending changes are stopped. Repeat \
+         the lost commits and revocations, and run `eccfg rollout --subcluster {subcluster}`."
+    )
+}
+
 fn log_event(name: &str, event: &RolloutEvent) {
     let describe = |release: &Release| {
         let Release { own, global } = release;
@@ -386,6 +399,13 @@ fn log_event(name: &str, event: &RolloutEvent) {
             let (revision, release) = describe(release);
             tracing::info!(subcluster = name, revision, "rollout of {release} is complete");
         }
+        RolloutEvent::WentBack(node) => tracing::error!(
+            message_id = events::HISTORY_DIFFERS,
+            subcluster = name,
+            node,
+            "{}",
+            went_back(name, node),
+        ),
         RolloutEvent::HoldExpired(node) => {
             tracing::info!(subcluster = name, node, "the hold on node {node} has expired");
         }

@@ -1,11 +1,12 @@
 //! What any member can derive from its own copy of the replicated state. Only `time_zones` blocks.
 
 use std::collections::BTreeMap;
+use std::slice;
 use std::sync::Arc;
 use std::time::Duration;
 
 use ecconfigd_api::{
-    AssignedSettings, Assignment, NumberedCommit, Release, RolloutRecord, RolloutStatus,
+    AssignedSettings, Assignment, NodeReport, NumberedCommit, Release, RolloutRecord, RolloutStatus,
 };
 use ecconfigd_base::time::time_zone;
 use ecconfigd_fleet::probe;
@@ -19,6 +20,8 @@ use tokio::time::timeout;
 
 use crate::app::App;
 use crate::changes::ChangeListener;
+use crate::node_identity::receive_report;
+use crate::{Caller, Error};
 
 /// How long a request waits for the leader to plan the newest revisions.
 const PLANNER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -32,7 +35,7 @@ pub struct SubclusterRollout {
     pub state: Arc<RolloutState>,
     /// Whether `state` comes from the planner.
     pub(super) is_stored: bool,
-    epoch: u64,
+    log_epoch: u64,
     settings: AssignedSettings,
 }
 
@@ -68,7 +71,7 @@ impl SubclusterRollout {
             newest,
             state: own.overrides.rollout.clone().unwrap_or_else(stand_in),
             is_stored: own.overrides.rollout.is_some(),
-            epoch,
+            log_epoch: epoch,
             settings: AssignedSettings {
                 has_gates: settings.rollout.of(subcluster).gates != GateMode::Off,
                 confirm: nodes.confirm,
@@ -83,14 +86,14 @@ impl SubclusterRollout {
     pub fn assignment(&self, node: &str) -> Option<Assignment> {
         let assignment = self.state.assignment(node);
         let settings = Some(self.settings.clone());
-        (assignment.epoch == self.epoch).then_some(Assignment { settings, ..assignment })
+        self.state.is_planned_in(self.log_epoch).then_some(Assignment { settings, ..assignment })
     }
 
     /// The assignment of the stable release, with which a new node starts.
     pub fn stable_assignment(&self, node: &str) -> Assignment {
         let is_held = self.state.is_held(node);
         let settings = Some(self.settings.clone());
-        Assignment { epoch: self.epoch, is_held, settings, ..self.state.stable_assignment() }
+        Assignment { is_held, settings, ..self.state.stable_assignment() }
     }
 }
 
@@ -177,6 +180,37 @@ pub async fn planned(app: &App, name: &str) -> bool {
         }
     };
     timeout(PLANNER_TIMEOUT, wait).await.is_ok()
+}
+
+/// The state that the planner has stored for a subcluster.
+pub(super) fn stored_state(app: &App, subcluster: &str) -> Option<Arc<RolloutState>> {
+    app.store.get(subcluster).ok()?.snapshot().overrides.rollout.clone()
+}
+
+/// If a report shows that the servers have lost changes, passes it to the planner and waits for the new epoch. The node
+/// would otherwise accept an assignment from the old one, and its next report would hide what has happened.
+///
+/// # Errors
+/// [`Error::Unavailable`] if that takes too long.
+pub async fn await_new_epoch(app: &App, caller: &Caller, report: &NodeReport) -> Result<(), Error> {
+    let NodeReport { subcluster, agent, .. } = report;
+    let node = caller.node().filter(|node| node.subcluster == *subcluster);
+    let (Some(node), Some(seen)) = (node, agent.handled) else { return Ok(()) };
+    let is_due =
+        || stored_state(app, subcluster).is_some_and(|state| state.begins_epoch(&seen, &node.key));
+    let wait = async {
+        loop {
+            // Subscribe before reading, so that no change is missed in between.
+            let mut changes = ChangeListener::for_assignments(app, slice::from_ref(subcluster));
+            if !is_due() {
+                return Ok(());
+            }
+            receive_report(app, caller, report.clone(), None)?;
+            changes.changed().await;
+        }
+    };
+    let message = "this node has had a later assignment than the servers know; try again";
+    timeout(PLANNER_TIMEOUT, wait).await.unwrap_or_else(|_| Err(Error::Unavailable(message.into())))
 }
 
 /// The readable subclusters, with either all or none of each log entry.

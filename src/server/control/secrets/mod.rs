@@ -60,7 +60,7 @@ async fn authorized(
 ) -> Result<Arc<Subcluster>, Error> {
     caller.check_revocation(app)?;
     caller.authorize(app, action).await?;
-    app.subcluster(caller, name.to_owned()).await
+    Ok(app.store.get(name)?)
 }
 
 fn keys_of(app: &App, subcluster: &Subcluster) -> Vec<(String, SecretKeyRecord)> {
@@ -125,7 +125,7 @@ pub async fn create_key(
     name: String,
     replaces: Option<String>,
 ) -> Result<SecretKeyStatus, Error> {
-    let subcluster = app.subcluster(caller, name).await?;
+    let subcluster = app.store.get(&name)?;
     let worker = app.clone();
     let author = caller.submitter();
     let submission = caller.submission();
@@ -180,7 +180,7 @@ pub async fn destroy_key(
     recipient: String,
 ) -> Result<(), Error> {
     caller.actor().check_irreversible("destroy a secret key")?;
-    let subcluster = app.subcluster(caller, name).await?;
+    let subcluster = app.store.get(&name)?;
     let worker = app.clone();
     let sender = caller.clone();
     let destroy = move || {

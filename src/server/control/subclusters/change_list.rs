@@ -47,7 +47,7 @@ pub async fn list(
     query: ChangeQuery,
 ) -> Result<ChangeList, Error> {
     if let Some(name) = &query.subcluster {
-        app.subcluster(caller, name.clone()).await?;
+        app.store.get(name)?;
     }
     let rollouts = unfinished_rollouts(app, caller, &query).await;
     let worker = app.clone();

@@ -319,7 +319,7 @@ fn remove(
     }
     app.log.submit_blocking(
         caller.submission(),
-        Command::DeleteSubcluster { subcluster: name.to_string(), is_retained: true },
+        Command::DeleteSubcluster { subcluster: name.to_string() },
     )?;
     Ok(())
 }

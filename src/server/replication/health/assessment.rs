@@ -37,13 +37,16 @@ pub(super) struct Symptoms {
     pub(super) has_unknown_key: bool,
     pub(super) is_removed: bool,
     pub(super) is_joining: bool,
+    /// Whether other members have another history, and no majority has this member's.
+    pub(super) has_diverged: bool,
     pub(super) is_disk_full: bool,
     pub(super) cannot_apply: bool,
     /// Whether the disk rejects writes although it has space.
     pub(super) has_disk_error: bool,
     /// How long the oldest pending write, to the log or by the disk check, has taken so far.
     pub(super) write_time: Duration,
-    pub(super) has_no_readable_repository: bool,
+    /// Whether `global` is offline, or all other subclusters are, so that no node can get its files.
+    pub(super) has_no_release: bool,
     pub(super) leader: LeaderContact,
     /// Whether another member reports a working leader.
     pub(super) peer_has_leader: bool,
@@ -74,19 +77,21 @@ impl MemberHealth {
     pub(super) fn next(self, symptoms: &Symptoms) -> Self {
         // Only a healthy member can expect the missing changes in a moment.
         let allowed_lag = if self.impairment.is_none() { MAX_LAG } else { Duration::ZERO };
-        let is_behind =
-            symptoms.may_have_half_a_commit || symptoms.lag.is_some_and(|lag| lag >= allowed_lag);
+        let is_behind = symptoms.may_have_half_a_commit
+            || symptoms.has_diverged
+            || symptoms.lag.is_some_and(|lag| lag >= allowed_lag);
         let has_leader = symptoms.leader.is_working();
         // The first condition that holds is reported, so a cause is listed before its consequences.
         let conditions = [
             (symptoms.has_unknown_key, Impairment::UnknownKey),
             (symptoms.is_removed, Impairment::Removed),
             (symptoms.is_joining, Impairment::Joining),
+            (symptoms.has_diverged, Impairment::Diverged),
             (symptoms.is_disk_full, Impairment::DiskFull),
             (symptoms.cannot_apply, Impairment::Stuck),
             (symptoms.has_disk_error, Impairment::Stuck),
             (symptoms.write_time > MAX_WRITE_TIME, Impairment::Stuck),
-            (symptoms.has_no_readable_repository, Impairment::Unreadable),
+            (symptoms.has_no_release, Impairment::Unreadable),
             (!has_leader && symptoms.peer_has_leader, Impairment::CutOff),
             (!has_leader, Impairment::NoLeader),
             (symptoms.lacks_majority, Impairment::CutOff),

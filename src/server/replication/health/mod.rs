@@ -1,14 +1,19 @@
-//! This server's health: `disk` and `voters` observe, this file collects the symptoms, and `assessment` decides.
+//! This server's health: `disk` and `voters` observe, this file collects the symptoms, and `assessment` and
+//! `divergence` decide. `absence` reports the other members that are lost.
 
+pub(crate) mod absence;
 mod assessment;
 pub(crate) mod disk;
+pub(crate) mod divergence;
 pub(crate) mod voters;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ecconfigd_api::Impairment;
 use ecconfigd_base::time::{unix_now, utc};
+use ecconfigd_momentum::GLOBAL;
 use openraft::Instant as _;
 use openraft::rt::WatchReceiver;
 use parking_lot::Mutex;
@@ -18,6 +23,7 @@ use tokio::time::sleep;
 pub use self::assessment::MemberHealth;
 use self::assessment::{LeaderContact, Symptoms};
 use self::disk::DiskCondition;
+use self::divergence::Divergence;
 use self::voters::PolledVoters;
 use crate::member::Member;
 
@@ -30,6 +36,8 @@ const CUT_OFF_MEMORY: Duration = Duration::from_secs(30);
 /// The last assessment, and the observations that openraft's metrics do not keep.
 pub(crate) struct HealthMonitor {
     pub(crate) voters: PolledVoters,
+    /// See [`ClusterMembers::presence`](crate::ClusterMembers::presence).
+    pub(crate) presence: Mutex<BTreeMap<String, bool>>,
     assessed: watch::Sender<MemberHealth>,
     disk: Mutex<DiskCondition>,
     /// The start of [`LeaderContact::silence`]. openraft forgets it when an election begins.
@@ -42,6 +50,7 @@ impl HealthMonitor {
     pub(crate) fn new() -> Self {
         Self {
             voters: PolledVoters::default(),
+            presence: Mutex::default(),
             assessed: watch::Sender::new(MemberHealth::STARTING),
             disk: Mutex::default(),
             last_contact: Mutex::default(),
@@ -117,23 +126,38 @@ fn symptoms(local: &Member) -> Symptoms {
     let unreachable_count =
         members.iter().filter(|(id, member)| member.is_voter && unreachable.contains(id)).count();
     let own_entry = members.remove(&local.id);
-    let unreadable = store.count_unreadable().max(local.repairer.count_failures());
+    let readable = store.snapshots();
     Symptoms {
         is_joining: is_clustered && own_entry.is_none(),
         has_unknown_key: is_clustered
             && own_entry.is_some_and(|member| member.info.key != local.key),
         is_removed: local.membership.is_removed(),
+        has_diverged: local.has_diverged(),
         is_disk_full: disk.is_full,
         has_disk_error: disk.has_error,
         cannot_apply: state.is_stuck(),
         write_time: state.database.write_time().max(check_time),
-        has_no_readable_repository: unreadable >= store.names().len(),
+        has_no_release: readable.len() < 2
+            || readable.iter().all(|(name, _)| name.as_str() != GLOBAL),
         leader: leader_contact(local),
         peer_has_leader: voters.statuses().values().any(|status| status.has_leader),
         lacks_majority: is_clustered && 2 * unreachable_count >= voter_count,
         lag: voters.lag(local.applied_index()),
         may_have_half_a_commit: local.may_have_half_a_commit(),
     }
+}
+
+/// Compares this member's history with those that the voters have last reported.
+pub(crate) fn divergence(local: &Member) -> Divergence {
+    let differing = local.health.voters.compared(false);
+    // This runs for every heartbeat.
+    if differing.is_empty() {
+        return Divergence::None;
+    }
+    let voters = local.members().into_iter().filter(|(_, member)| member.is_voter);
+    let mut agreeing = local.health.voters.agreeing();
+    agreeing.insert(local.id);
+    divergence::assess(&voters.map(|(id, _)| id).collect(), &agreeing, &differing)
 }
 
 /// [`MemberHealth::has_leader`], without the rest of the assessment.

@@ -12,6 +12,7 @@ use tokio::time::timeout;
 
 use crate::member::Member;
 use crate::raft::MemberInfo;
+use crate::state_machine::AppliedState;
 use crate::transport::{LinkPurpose, PeerStatus, STATUS};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -33,12 +34,14 @@ struct PolledVoter {
     failing_since: Option<Instant>,
     /// An index that the voter has applied, and when that was seen. It is kept until it is applied here too.
     applied: Option<(u64, Instant)>,
+    /// Whether the last response showed the same history as this member's, if it showed either.
+    agrees: Option<bool>,
 }
 
 impl PolledVoter {
-    /// Records the result of the request that was sent at `sent`. `status` is `None` if it failed, and `own_applied` is
-    /// this member's applied index.
-    fn record(&mut self, status: Option<PeerStatus>, sent: Instant, own_applied: u64) {
+    /// Records the result of the request that was sent at `sent`. `status` is `None` if it failed, and `own` is this
+    /// member's state at that time.
+    fn record(&mut self, status: Option<PeerStatus>, sent: Instant, own: &AppliedState) {
         // Polls overlap, so the result of an older request can arrive after a newer one.
         if self.response.as_ref().is_some_and(|(_, last_sent)| *last_sent > sent) {
             return;
@@ -50,11 +53,13 @@ impl PolledVoter {
         // The lag is measured from when a missing entry was first seen. Replacing that entry while it is still missing
         // would restart the lag with every poll of a busy voter.
         let voter_applied = status.public.applied;
-        let is_still_missing =
-            self.applied.is_some_and(|(index, _)| own_applied < index && index <= voter_applied);
+        let is_still_missing = self
+            .applied
+            .is_some_and(|(index, _)| own.applied_index() < index && index <= voter_applied);
         if !is_still_missing {
             self.applied = Some((voter_applied, sent));
         }
+        self.agrees = status.history.agrees(own);
         self.failing_since = None;
         self.response = Some((status, sent));
     }
@@ -72,6 +77,9 @@ impl PolledVoter {
     ///
     /// An outdated status counts too: a missing entry, which may stop a rollout, is still missing when the voter fails.
     fn ahead_for(&self, own_applied: u64, now: Instant) -> Option<Duration> {
+        if self.agrees == Some(false) {
+            return None;
+        }
         if let Some((index, since)) = self.applied
             && index > own_applied
         {
@@ -102,6 +110,21 @@ impl PolledVoters {
             .collect()
     }
 
+    /// The responding voters that have the same history as this member.
+    pub(crate) fn agreeing(&self) -> BTreeSet<u64> {
+        self.compared(true).into_keys().collect()
+    }
+
+    /// The responding voters for which [`PolledVoter::agrees`] has this value, each with those that agree with it.
+    pub(super) fn compared(&self, agrees: bool) -> BTreeMap<u64, BTreeSet<u64>> {
+        let now = Instant::now();
+        let voters = self.by_id.lock();
+        let matching = voters.iter().filter(|(_, voter)| voter.agrees == Some(agrees));
+        matching
+            .filter_map(|(id, voter)| Some((*id, voter.status(now)?.history.agrees_with.clone())))
+            .collect()
+    }
+
     /// A voter's clock in Unix seconds, and when it was last read.
     pub(crate) fn clock(&self, id: u64) -> Option<(i64, Instant)> {
         let voters = self.by_id.lock();
@@ -122,8 +145,9 @@ pub(crate) fn request_status(
     member: &MemberInfo,
 ) -> impl Future<Output = Option<PeerStatus>> + use<> {
     let link = local.machine.peers.link(member, LinkPurpose::Control);
+    let applied = local.applied_index().to_string().into_bytes();
     async move {
-        let response = link.call(STATUS, Vec::new(), REQUEST_TIMEOUT).await.ok()?;
+        let response = link.call(STATUS, applied, REQUEST_TIMEOUT).await.ok()?;
         serde_json::from_slice(&response).ok()
     }
 }
@@ -137,13 +161,13 @@ pub(crate) fn poll(local: &Member) -> JoinSet<Option<u64>> {
     for (id, member) in voters {
         let request = request_status(local, &member.info);
         let polled = local.health.voters.clone();
-        let own_applied = local.applied_index();
+        let own = local.machine.state.current();
         requests.spawn(async move {
             let sent = Instant::now();
             // If this process was paused, the timeout has not fired, and it is unknown when the clock was read.
             let status = request.await.filter(|_| sent.elapsed() <= REQUEST_TIMEOUT);
             let responder = status.is_some().then_some(id);
-            polled.by_id.lock().entry(id).or_default().record(status, sent, own_applied);
+            polled.by_id.lock().entry(id).or_default().record(status, sent, &own);
             responder
         });
     }
@@ -166,9 +190,17 @@ pub(crate) async fn poll_loop(local: Arc<Member>) {
 
 #[cfg(test)]
 mod tests {
+    use openraft::vote::leader_id_adv::LeaderId;
+
     use super::*;
+    use crate::raft::LogId;
 
     const SECOND: Duration = Duration::from_secs(1);
+
+    fn own(index: u64) -> AppliedState {
+        let applied = Some(LogId::new(LeaderId { term: 1, node_id: 1 }, index));
+        AppliedState { applied, ..AppliedState::default() }
+    }
 
     fn applied(index: u64) -> Option<PeerStatus> {
         let mut status = PeerStatus::default();
@@ -180,8 +212,8 @@ mod tests {
     fn lead_counts_from_the_oldest_missing_entry_and_outlasts_the_voter() {
         let start = Instant::now();
         let mut voter = PolledVoter::default();
-        voter.record(applied(7), start, 3);
-        voter.record(applied(9), start + SECOND, 4);
+        voter.record(applied(7), start, &own(3));
+        voter.record(applied(9), start + SECOND, &own(4));
         assert_eq!(voter.ahead_for(6, start + 2 * SECOND), Some(2 * SECOND));
         assert_eq!(voter.ahead_for(7, start + 2 * SECOND), Some(SECOND));
         assert_eq!(voter.ahead_for(9, start + 2 * SECOND), None);
@@ -192,11 +224,11 @@ mod tests {
     fn only_continued_failures_make_a_voter_unreachable() {
         let start = Instant::now();
         let mut voter = PolledVoter::default();
-        voter.record(applied(1), start + SECOND, 1);
-        voter.record(None, start, 1);
+        voter.record(applied(1), start + SECOND, &own(1));
+        voter.record(None, start, &own(1));
         assert!(!voter.is_unreachable(start + 9 * SECOND));
-        voter.record(None, start + 2 * SECOND, 1);
-        voter.record(None, start + 3 * SECOND, 1);
+        voter.record(None, start + 2 * SECOND, &own(1));
+        voter.record(None, start + 3 * SECOND, &own(1));
         assert!(!voter.is_unreachable(start + 4 * SECOND));
         assert!(voter.is_unreachable(start + 5 * SECOND));
     }

@@ -7,10 +7,8 @@ use std::sync::Arc;
 use ecconfigd_accounts::AccountsFile;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::message::Message;
-use ecconfigd_git::protocol::Id;
-use ecconfigd_git::refs::{BOOT, RefUpdate};
 use ecconfigd_repository::RepositoryFiles;
-use ecconfigd_state::{AuditAppend, AuditIndex, Effect, State, apply};
+use ecconfigd_state::{AuditAppend, Effect, State, apply};
 use openraft::EntryPayload;
 use serde::{Deserialize, Serialize};
 
@@ -19,24 +17,21 @@ use crate::log::{APPLIED, RAFT_STATE, Row, read_checkpoint};
 use crate::member::Member;
 use crate::raft::{LogId, RaftEntry};
 use crate::repair::retained;
+use crate::state_machine::state::record_entry;
 use crate::sync::node_keys::CredentialsCopy;
 use crate::sync::secret_keys;
-use crate::{is_clustered, is_new_installation, read_state_file};
+use crate::{is_clustered, read_state_file};
 
 /// Everything in a backup that can change while it is written. Git objects and audit records are only ever added, so the
 /// backup reads them later. It has no `Debug`, because it contains private keys.
 #[derive(Default, Serialize, Deserialize)]
 pub struct Cut {
-    /// `None` if the server has no usable log, so that its files are all there is.
-    pub state: Option<State>,
-    /// Whether the repositories count as they are on disk, because a standalone server would adopt them at its next start.
-    pub adopts_repositories: bool,
+    /// The replicated state at that index.
+    pub state: State,
     /// The content that files have in this state, by their paths in the state directory. It replaces what is on disk.
     pub files: BTreeMap<String, String>,
     /// Reasons why acknowledged changes may be missing.
     pub warnings: Vec<Message>,
-    /// Why there is no state, unless the server has never had any.
-    pub lost_log: Option<String>,
 }
 
 impl Cut {
@@ -56,63 +51,31 @@ impl Cut {
         if !state.secret_keys.is_empty() {
             cut.files.insert("secret-keys".into(), keys);
         }
-        if local.is_standalone() {
-            for name in state.subcluster_names().filter(|name| has_manual_commit(local, name)) {
-                cut.warnings.push(
-                    Message::new(format!(
-                        "skipped a manual change to subcluster {name}, which the server has not \
-                         adopted"
-                    ))
-                    .hint("run `systemctl reload ecconfigd`, then create another backup"),
-                );
-            }
-        }
         // The backup reports what is still missing.
         retained::fetch_missing(local, &state);
         cut.with_state(state)
     }
 
-    /// Reads the log of a stopped server. Writes nothing, so it also works on a full or read-only disk. Blocks.
+    /// Reads the log of a stopped server; `None` if it is missing or damaged. Writes nothing, so it also works on a
+    /// full or read-only disk. Blocks.
     ///
     /// # Errors
     /// If the state that a restore has left is unreadable.
-    pub fn of_stopped(layout: &Layout) -> io::Result<Self> {
-        let mut cut = Self { adopts_repositories: true, ..Self::default() };
+    pub fn of_stopped(layout: &Layout) -> io::Result<Option<Self>> {
+        let mut cut = Self::default();
         if is_clustered(layout) {
             cut.warnings.push(
                 "the newest changes may be missing, because this cluster member is not running"
                     .into(),
             );
         }
-        let log = layout.cluster_log();
-        if log.exists() {
-            match cut.replay(layout) {
-                Ok(state) => return cut.with_state(state),
-                Err(error) => {
-                    cut.lost_log =
-                        Some(format!("the replication log {} is unusable: {error}", log.display()));
-                }
-            }
-        } else if layout.initial_state().exists() || is_new_installation(layout) {
-            // The server has not run since it was installed, restored or recovered, so no log is expected.
-            if let Some(state) = read_state_file(&layout.initial_state())? {
-                return cut.with_state(state);
-            }
+        let state = if layout.cluster_log().exists() {
+            cut.replay(layout).ok()
         } else {
-            cut.lost_log = Some(format!("the replication log {} is missing", log.display()));
-        }
-        Ok(cut)
-    }
-
-    /// The audit files that belong to the cut. Blocks.
-    ///
-    /// # Errors
-    /// If there is no state, and the files cannot be read.
-    pub fn audit_index(&self, layout: &Layout) -> io::Result<AuditIndex> {
-        match &self.state {
-            Some(state) => Ok(state.audit.clone()),
-            None => AuditFiles::new(layout.audit()).scan(),
-        }
+            // The server may not have run since it was restored or recovered.
+            read_state_file(&layout.initial_state())?
+        };
+        state.map(|state| cut.with_state(state)).transpose()
     }
 
     fn with_state(mut self, state: State) -> io::Result<Self> {
@@ -120,13 +83,12 @@ impl Cut {
         self.files.insert("accounts".into(), AccountsFile::text(&state.accounts.clone().into()));
         self.files.insert("node-keys".into(), serde_json::to_string(&CredentialsCopy::of(&state))?);
         self.files.insert("initial-state".into(), serde_json::to_string(&state)?);
-        Ok(Self { state: Some(state), ..self })
+        Ok(Self { state, ..self })
     }
 
     /// Returns the state of the last checkpoint, with the later entries applied in memory. A killed server leaves such
     /// entries. Stops at one whose git objects are not in the repositories. Also adds the audit records of the applied
-    /// entries to `self.files`, and a warning if it stops for lack of objects. Sets `self.adopts_repositories`, which
-    /// holds only for a standalone server with no request after the checkpoint.
+    /// entries to `self.files`, and a warning if it stops for lack of objects.
     fn replay(&mut self, layout: &Layout) -> io::Result<State> {
         let mut entries = BTreeMap::new();
         let rows = read_checkpoint(&layout.cluster_log(), |entry| {
@@ -136,16 +98,14 @@ impl Cut {
         })?;
         let (mut state, mut last) = parse_checkpoint(&rows)?;
 
-        let is_standalone = !is_clustered(layout);
-        let mut has_later_request = false;
         // Follow the consecutive indexes. Stop at an entry of an earlier term: it has been replaced, and only the WAL
         // still has it.
         while let Some(entry) = entries.get(&last.map_or(0, |id| id.index + 1))
             && Some(entry.log_id) > last
         {
             last = Some(entry.log_id);
+            record_entry(&mut state.history, entry);
             let EntryPayload::Normal(proposal) = &entry.payload else { continue };
-            has_later_request = true;
             let (next, _, effects) =
                 apply(&state, entry.log_id.index, proposal.time, &proposal.request);
             if !effects.iter().all(|effect| has_objects(layout, effect)) {
@@ -162,9 +122,6 @@ impl Cut {
             }
             state = next;
         }
-
-        // The repositories may have only a part of a later request, even of one that was skipped.
-        self.adopts_repositories = is_standalone && !has_later_request;
         Ok(state)
     }
 
@@ -190,15 +147,6 @@ fn parse_checkpoint(rows: &[Row]) -> io::Result<(State, Option<LogId>)> {
     let (_, applied) = applied.ok_or_else(|| io::Error::other("it has no state yet"))?;
     let last: Option<LogId> = serde_json::from_slice(&applied)?;
     Ok((state, last))
-}
-
-/// Whether `boot` was moved on disk without the log. A backup must not adopt such a commit, because that would deploy
-/// it.
-fn has_manual_commit(local: &Member, name: &str) -> bool {
-    // Only the name of the reference is used.
-    let boot = [RefUpdate { name: BOOT.into(), old: Id::ZERO, new: Id::ZERO }];
-    let subcluster = local.machine.store.get(name);
-    subcluster.and_then(|subcluster| subcluster.is_changed_manually(&boot)).unwrap_or(false)
 }
 
 fn has_objects(layout: &Layout, effect: &Effect) -> bool {

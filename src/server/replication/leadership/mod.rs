@@ -7,13 +7,11 @@ pub(super) mod transfer;
 
 use std::sync::atomic::AtomicBool;
 
-use tokio::sync::{Mutex, RwLock};
+use tokio::sync::Mutex;
 
 /// This member's state as a leader or potential leader.
 #[derive(Default)]
 pub(super) struct Leadership {
-    /// Read-locked to append to the log, and write-locked while manual changes are adopted.
-    pub append_gate: RwLock<()>,
     /// Held to change the membership or the admissions, because each change is decided by reading both.
     pub membership_gate: Mutex<()>,
     pub is_witness: bool,

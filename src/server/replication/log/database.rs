@@ -123,17 +123,19 @@ impl Database {
     /// # Errors
     /// If the disk is full.
     pub(crate) fn reserve_space(&self) -> io::Result<()> {
-        self.reserve.fill()
+        self.reserve.fill()?;
+        // Otherwise a rollout would advance on the space that is kept for stopping it.
+        if self.reserve.has_free_space() { Ok(()) } else { Err(io::ErrorKind::StorageFull.into()) }
     }
 
-    /// Frees the reserved space, and returns whether there was any.
+    /// Frees a part of the reserved space, and returns whether there was any.
     pub(crate) fn release_reserve(&self) -> bool {
         self.reserve.release()
     }
 
     /// Whether the disk has space for the next change. Refills a released reserve.
     pub(crate) fn has_space(&self) -> bool {
-        self.reserve.fill().is_ok() && self.reserve.has_free_space()
+        self.reserve_space().is_ok()
     }
 
     /// How long the current write has taken so far. Does not block.
@@ -256,7 +258,7 @@ impl Database {
     }
 
     /// Reports a failure that only a restart can repair. The first cause is kept.
-    pub(super) fn fail(&self, cause: String) {
+    pub(crate) fn fail(&self, cause: String) {
         self.failure.send_if_modified(|failure| {
             let is_first = failure.is_none();
             failure.get_or_insert(cause);
@@ -301,7 +303,7 @@ impl Database {
         let reopen = || open::reopen(&self.path, self.written.load(Ordering::Relaxed));
         let mut reopened = reopen();
         // Opening also writes, and the check for free space may have just refilled the reserve.
-        if reopened.as_ref().is_err_and(is_disk_full) && self.reserve.release() {
+        while reopened.as_ref().is_err_and(is_disk_full) && self.reserve.release() {
             reopened = reopen();
         }
         match reopened {

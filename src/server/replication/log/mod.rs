@@ -26,7 +26,7 @@ pub(super) use committed::CommittedEntries;
 pub(super) use database::{Database, IDENTITY, metadata_row};
 pub(super) use file_identity::FileIdentity;
 pub(super) use last_entry::{APPLIED, LOST, RAFT_STATE};
-pub(super) use open::{IfDamaged, discard, open_or};
+pub(super) use open::{IfDamaged, open_or};
 pub(super) use read_only::{read_checkpoint, read_intact};
 pub(super) use store::{LogStore, large_packs_of, last_log_id};
 pub(super) use tables::Row;

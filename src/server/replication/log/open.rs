@@ -191,12 +191,6 @@ fn recreate(path: &Path, wal: &WalContent, reason: &str) -> io::Result<Database>
     Database::new(path, database, &WalContent::default())
 }
 
-/// Moves the files of a log aside, so that the next open creates a new log.
-pub(crate) fn discard(path: &Path) -> io::Result<()> {
-    rename_aside(path, "damaged")?;
-    discard_wal(path)
-}
-
 fn discard_wal(log: &Path) -> io::Result<()> {
     for path in wal::paths(log) {
         rename_aside(&path, "damaged")?;

@@ -1,8 +1,9 @@
 //! Disk space reserved for the log. openraft cannot continue after a failed write, so every accepted change must fit.
-//! Changes are rejected while the reserve is missing, and a write that hits a full disk releases it.
+//! Changes are rejected while the reserve is missing, and a write that hits a full disk releases a part
+//! of it.
 
-use std::fs;
-use std::io;
+use std::fs::{self, File};
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -10,6 +11,8 @@ use nix::sys::statvfs::statvfs;
 
 /// The size of the reserve in bytes: enough for several of the largest entries and the pages that they change.
 const SIZE: u64 = 1 << 20;
+/// How much is released at a time. Whatever fills the disk would take the rest, and leave none for the next abort.
+const SLICE: u64 = 64 << 10;
 
 /// A file of zeros next to the log.
 pub(super) struct SpaceReserve {
@@ -24,7 +27,7 @@ impl SpaceReserve {
     /// Opens the reserve of a log without changing it.
     pub(super) fn beside(log: &Path) -> Self {
         let path = log.with_file_name("reserve");
-        let is_filled = fs::metadata(&path).is_ok_and(|file| file.len() == SIZE);
+        let is_filled = fs::metadata(&path).is_ok_and(|file| file.len() >= SIZE);
         Self { path, is_filled: is_filled.into(), is_released: AtomicBool::default() }
     }
 
@@ -38,7 +41,11 @@ impl SpaceReserve {
             return Ok(());
         }
         // Only setting the length would create a sparse file, which reserves nothing.
-        let filled = fs::write(&self.path, vec![0; SIZE as usize]);
+        let filled =
+            File::options().create(true).append(true).open(&self.path).and_then(|mut file| {
+                let missing = SIZE.saturating_sub(file.metadata()?.len());
+                file.write_all(&vec![0; missing as usize])
+            });
         self.is_filled.store(filled.is_ok(), Ordering::Relaxed);
         filled
     }
@@ -54,13 +61,18 @@ impl SpaceReserve {
         disk.blocks_available() > 0 && has_inodes
     }
 
-    /// Frees the reserved space for the log. Returns whether there was any.
+    /// Frees a slice of the reserved space. Returns whether there was any.
     pub(super) fn release(&self) -> bool {
         self.is_filled.store(false, Ordering::Relaxed);
         self.is_released.store(true, Ordering::Relaxed);
         // Callers retry at once if this returns true, so an empty file must not count.
-        let has_some = fs::metadata(&self.path).is_ok_and(|file| file.len() > 0);
-        has_some && fs::remove_file(&self.path).is_ok()
+        let Ok(length) = fs::metadata(&self.path).map(|file| file.len()) else { return false };
+        // The disk may lack an inode and not a block, so the last slice goes with the file.
+        if length <= SLICE {
+            return length > 0 && fs::remove_file(&self.path).is_ok();
+        }
+        let file = File::options().write(true).open(&self.path);
+        file.and_then(|file| file.set_len(length - SLICE)).is_ok()
     }
 
     /// After a write, reclaims whatever is left of a released reserve.
@@ -84,7 +96,7 @@ mod tests {
         assert!(!reserve.release());
         reserve.fill().unwrap();
         let reserve = SpaceReserve::beside(&log);
-        assert!(reserve.release() && !reserve.release());
+        assert!((0..SIZE / SLICE).all(|_| reserve.release()) && !reserve.release());
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
         reserve.fill().unwrap();
         assert!(reserve.release());

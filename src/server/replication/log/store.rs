@@ -294,6 +294,7 @@ mod tests {
     async fn pack_is_retained_until_its_last_entry_is_purged() {
         let (dir, mut log, machine) = Builder.build().await.unwrap();
         let inbox = dir.path().join("repo/.inbox");
+        std::fs::create_dir_all(&inbox).unwrap();
         for extension in ["idx", "pack"] {
             std::fs::write(inbox.join(format!("{PACK}-1-100.{extension}")), "").unwrap();
         }

@@ -145,16 +145,7 @@ pub async fn revoke(local: &Member, submission: Submission, name: &str) -> Resul
                 .hint(format!("run `ecconfigd members remove {name}` on another member")),
         ));
     }
-    let name = name.clone();
-    let is_alias = local.membership.access.is_in_membership(&admission.key)
-        && !is_member_as(local, &name, &admission.key);
-    // A member can admit its own key under further names, and would return as one of those.
-    let same_key = state.admissions.admitted().filter(|(_, other)| other.key == admission.key);
-    let aliases = same_key.map(|(other, _)| other).filter(|other| !is_alias && **other != name);
-    for name in Vec::from_iter(aliases.chain([&name]).cloned()) {
-        let command = Command::RemoveMember { name };
-        eviction::precheck(local, &command).await?;
-        submit(local, submission.clone(), command).await?;
-    }
-    Ok(())
+    let command = Command::RemoveMember { name: name.clone() };
+    eviction::precheck(local, &command).await?;
+    submit(local, submission, command).await
 }

@@ -89,7 +89,8 @@ fn warn_still_joining(name: &str, has_response: bool) {
     if has_response {
         tracing::warn!(
             "waiting to join the cluster; check that global/msgc_server.conf lists {} with \
-             a reachable address",
+             a reachable address; if the other members have no majority without this server, run \
+             `ecconfigd recover` on one of them",
             name,
         )
     } else {

@@ -9,21 +9,42 @@ use ecconfigd_state::Command;
 use openraft::ChangeMembers;
 use openraft::rt::WatchReceiver;
 use tokio::task;
+use tokio::time::timeout;
 
 use super::introduction::Introduction;
 use super::listed::{address_of, listed_peers};
 use crate::member::Member;
-use crate::proposal::submit::submit;
+use crate::proposal::submit::{submit, wait_applied_to};
 use crate::raft::MemberInfo;
-use crate::sync::{initial_state, standalone};
+use crate::start::{lost_log, may_create_log};
+use crate::sync::initial_state;
 use crate::{Error, Submission};
 
 /// Timeout for the first member to elect itself.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long startup waits for the log to be replayed.
+const REPLAY_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Creates the log of a standalone server.
-pub async fn initialize(local: &Member) -> io::Result<()> {
-    let state = initial_state::load(local)?;
+/// Creates the log of a standalone server, or replays the entries since its last checkpoint.
+pub async fn start_standalone(local: &Member) -> io::Result<()> {
+    if !local.raft.is_initialized().await.map_err(io::Error::other)? {
+        return initialize(local).await;
+    }
+    let caught_up = async {
+        wait_applied_to(local, local.machine.state.last_index_at_start).await;
+        // With nothing to replay, the election may still be running, and only a leader can append.
+        let _ = local.raft.wait(None).current_leader(local.id, "the start").await;
+    };
+    // After the timeout, the replay continues while clients are served.
+    let _ = timeout(REPLAY_TIMEOUT, caught_up).await;
+    Ok(())
+}
+
+async fn initialize(local: &Member) -> io::Result<()> {
+    if !may_create_log(&local.layout) {
+        return Err(lost_log(&local.layout, "is empty"));
+    }
+    let state = initial_state::load(&local.layout, &local.machine.store)?;
     local.machine.store.set_deleted(&state);
     // The state goes first, because a log that is initialized never loads it again.
     local.machine.state.put(state.into())?;
@@ -43,8 +64,6 @@ pub async fn convert_to_cluster(local: &Member) -> Result<(), Error> {
     let introduction =
         Introduction { name: local.name.clone(), members: vec![own_info(local).await] };
     task::block_in_place(|| local.membership.introduction.write(&introduction))?;
-    // This is the last chance, because a cluster member reverts manual changes.
-    standalone::adopt_manual_changes(local).await;
 
     // The membership still has the name, address and key from the first start, and others are about to rely on them.
     let own = BTreeMap::from([(local.id, own_info(local).await)]);

@@ -1,5 +1,7 @@
 //! Cluster membership, as exposed to the rest of the program.
 
+use std::collections::BTreeMap;
+
 use ecconfigd_api::{Admitted, CertificateDates, MemberStatus};
 use ecconfigd_git::protocol::member_list;
 use ecconfigd_momentum::is_same_node;
@@ -62,6 +64,12 @@ impl<'a> ClusterMembers<'a> {
             Some(cluster) => cluster.member_statuses().await,
             None => Vec::new(),
         }
+    }
+
+    /// Whether each other member responds, by name. One that has only just stopped responding keeps its value, and one
+    /// about which nothing is known yet is left out.
+    pub fn presence(self) -> BTreeMap<String, bool> {
+        self.log.member.health.presence.lock().clone()
     }
 
     /// The [`member_list`] for nodes, voters first, because the others may be far away. It is empty on a standalone

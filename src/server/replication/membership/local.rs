@@ -22,7 +22,7 @@ pub struct LocalMembership {
     /// The TLS configuration for member connections. It rejects keys that have no rights.
     pub tls: Arc<ServerConfig>,
     pub(super) introduction: IntroductionFile,
-    pub(super) log_directory: Arc<LogDirectory>,
+    pub log_directory: Arc<LogDirectory>,
     pub(super) announcements: AnnouncementLimit,
     is_removed: AtomicBool,
     is_clustered: AtomicBool,

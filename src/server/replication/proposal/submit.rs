@@ -14,7 +14,6 @@ use ecconfigd_base::message::ToMessage;
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_changes::{ImportedHistory, may_change_rules, prepare};
 use ecconfigd_momentum::is_same_node;
-use ecconfigd_repository as repository;
 use ecconfigd_repository::{Applied, InlinePack, Quarantine};
 use ecconfigd_state::{
     AuditEvent, Authority, Command, LogRequest, Operation, RequestId, SubclusterChange, describe,
@@ -29,7 +28,6 @@ use super::entry::{CommandResult, Proposal, Submission};
 use crate::member::{Member, MembershipEntry};
 use crate::membership::{clocks, eviction, format};
 use crate::raft::MemberInfo;
-use crate::sync::standalone::{adopt_blocking, adopt_if_changed_manually};
 use crate::transport::{FORWARD, LinkPurpose, PROPOSE, PeerError, Propose, Proposed};
 use crate::{Error, health};
 
@@ -80,15 +78,12 @@ pub(crate) fn propose(
     submission: Submission,
     changes: &[(&SubclusterChange, Option<&Quarantine>)],
 ) -> Result<Vec<Applied>, Error> {
-    if local.is_standalone() {
-        for (change, _) in changes {
-            adopt_if_changed_manually(local, change)?;
-        }
-    }
-    // Reject the change now if the disk is full. Once it is appended, its write can only be retried.
-    local.machine.state.reserve_space()?;
-
     let command = change_command(local, &submission, changes);
+    // Reject the change now if the disk is full. Once it is appended, its write can only be retried. A stop may use the
+    // reserve: the next one takes a commit or a retry, which cannot.
+    if !local.machine.state.current().stops_rollout(&command) {
+        local.machine.state.reserve_space()?;
+    }
     let mut proposal = new_proposal(local, submission.clone(), command)?;
     let quarantines = changes.iter().filter_map(|(_, quarantine)| *quarantine);
     let large_packs = attach_packs(local, &mut proposal, quarantines)?;
@@ -109,17 +104,6 @@ pub(crate) fn propose(
     // Only the caller's own events are logged here. It logs the changes to references and overrides itself.
     if result.is_ok() {
         log_events(&submission.authority, &submission.intent);
-    }
-    // Nobody else advances the rollouts of a standalone server. So a stale step means that the repository was replaced
-    // manually, with its rollout state. Unless the log adopts that, every later step is rejected too.
-    let is_stale = matches!(result, Err(Error::Repository(repository::Error::Stale { .. })));
-    let is_rollout_step =
-        |change: &SubclusterChange| matches!(change.change, Operation::SetRollout(_));
-    if is_stale
-        && local.is_standalone()
-        && changes.iter().any(|(change, _)| is_rollout_step(change))
-    {
-        adopt_blocking(local);
     }
     result
 }
@@ -242,6 +226,9 @@ async fn submit_and_wait(local: &Member, proposal: Proposal) -> Result<Vec<Appli
 /// Sends an entry to the leader. Returns its result and index once it is committed and applied on this member.
 async fn commit(local: &Member, proposal: Proposal) -> Result<(CommandResult, u64), Error> {
     tracing::trace!("submitting a request by {}", proposal.request.authority.who);
+    if local.has_diverged() {
+        return Err(no_quorum(local, SendState::NotSent));
+    }
     let _pending = METRICS.pending_proposal();
     let mut send_state = SendState::NotSent;
     // Every attempt has the same request ID, so the command takes effect at most once.
@@ -317,16 +304,12 @@ pub(crate) async fn append(local: &Member, mut proposal: Proposal) -> Result<Pro
     };
     proposal.time = time;
 
-    // The gate keeps new entries out while manual changes are adopted. It is held only until the entry is queued,
-    // because the adoption waits for the queued entries to be applied.
-    let gate = local.leadership.append_gate.read().await;
     let (responder, appended) = ProgressResponder::complete_only();
     local
         .raft
         .client_write_ff(proposal, Some(responder))
         .await
         .map_err(|error| unreplicated(&error))?;
-    drop(gate);
 
     let applied = tokio::select! {
         biased;
@@ -448,15 +431,20 @@ pub(crate) fn no_quorum(local: &Member, send_state: SendState) -> Error {
         SendState::MaybeSent => Error::OutcomeUnknown,
     };
     // The other members may well have a quorum.
-    if let Some(impairment @ (Impairment::DiskFull | Impairment::Stuck | Impairment::CutOff)) =
-        local.impairment()
+    if let Some(
+        impairment @ (Impairment::DiskFull
+        | Impairment::Stuck
+        | Impairment::CutOff
+        | Impairment::Diverged),
+    ) = local.impairment()
     {
         return error(format!("this server is impaired, so {outcome}\n{impairment}").into());
     }
     error(
         format!(
             "no quorum: cannot reach a majority of the cluster's servers, so {outcome}; mail is \
-             not affected; to see which are down, run `ecconfigd members` on a server"
+             not affected; to see which are down, run `ecconfigd members` on a server; if they cannot \
+             return, run `ecconfigd recover` there"
         )
         .into(),
     )

@@ -1,11 +1,14 @@
 //! Finds local repositories that differ from the log because of damage or manual changes.
 
-use std::collections::HashMap;
-use std::io;
+use std::collections::{BTreeSet, HashMap};
 use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use std::{fs, io};
 
 use ecconfigd_base::backoff::Backoff;
+use ecconfigd_base::events;
+use ecconfigd_momentum::is_subversion_repository;
 use ecconfigd_repository::{Error, SubclusterName, repair};
 use ecconfigd_state::State;
 use openraft::EntryPayload;
@@ -14,6 +17,7 @@ use tokio::sync::Notify;
 use tokio::task;
 use tokio::time::{Instant, timeout};
 
+use super::scrub::PAUSE_FACTOR;
 use crate::member::Member;
 use crate::raft::MemberInfo;
 use crate::state_machine::apply::text_with_cause;
@@ -24,10 +28,15 @@ use crate::transport::{COMPARE, LinkPurpose};
 pub const COMPARE_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long repairs may delay startup.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(5);
-/// Delays before a failed repair is retried.
+/// How often `boot` is compared with the disk, and a failed repair is retried unless that takes long.
+const QUICK_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// Delays between checks while the log is replayed.
 const RETRY: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
 /// A repository with suspected damage is checked at most this often.
 const SUSPECT_INTERVAL: Duration = Duration::from_secs(30);
+
+const SET_ASIDE: &str = "changes that the replication log lacks were set aside (repeat those that you \
+                         need, then empty /var/ecconfigd/set-aside)";
 
 /// Finds and repairs repositories that differ from the log.
 pub struct Repairer {
@@ -35,11 +44,18 @@ pub struct Repairer {
     check_requested: Notify,
     /// Why repositories could not be repaired, by subcluster.
     failures: Mutex<HashMap<String, String>>,
+    /// Whether the directory for what was set aside had anything at the last check.
+    has_set_aside: AtomicBool,
 }
 
 impl Repairer {
     pub fn new(machine: StateMachine) -> Self {
-        Self { machine, check_requested: Notify::new(), failures: Mutex::default() }
+        Self {
+            machine,
+            check_requested: Notify::new(),
+            failures: Mutex::default(),
+            has_set_aside: AtomicBool::default(),
+        }
     }
 
     /// Makes [`Self::repair_loop`] check all repositories soon.
@@ -51,6 +67,7 @@ impl Repairer {
     /// repairs run while clients are being served.
     pub async fn repair_before_serving(&self) {
         let _ = timeout(STARTUP_TIMEOUT, self.repair_diverged()).await;
+        self.look_for_set_aside().await;
     }
 
     /// Checks all repositories at startup and on request, and retries failed repairs. `has_caught_up` completes once
@@ -62,18 +79,29 @@ impl Repairer {
         while timeout(backoff.next_delay(), &mut has_caught_up).await.is_err() {
             self.repair_diverged().await;
         }
+        let mut names = self.subcluster_names();
         loop {
-            let mut are_intact = true;
-            for name in self.subcluster_names() {
-                are_intact &= self.ensure_intact(&name).await;
-            }
-            if are_intact {
-                self.check_requested.notified().await;
-                backoff.reset();
-            } else {
-                let _ = timeout(backoff.next_delay(), self.check_requested.notified()).await;
-            }
+            let started = Instant::now();
+            self.check(&names).await;
+            let pause = QUICK_CHECK_INTERVAL.max(started.elapsed() * PAUSE_FACTOR);
+            names = match timeout(pause, self.check_requested.notified()).await {
+                Ok(()) => self.subcluster_names(),
+                Err(_) => self.names_in_doubt().await,
+            };
         }
+    }
+
+    /// The subclusters whose repair has failed, or whose `boot` has moved on disk.
+    async fn names_in_doubt(&self) -> BTreeSet<String> {
+        let store = self.machine.store.clone();
+        let find = move || {
+            let names = store.names().into_iter().map(|name| name.to_string());
+            let is_in_place = |name: &str| store.get(name).is_ok_and(|open| open.is_boot_on_disk());
+            BTreeSet::from_iter(names.filter(|name| !is_in_place(name)))
+        };
+        let mut names = task::spawn_blocking(find).await.unwrap_or_default();
+        names.extend(self.failures.lock().keys().cloned());
+        names
     }
 
     /// Checks repositories in which a read has failed, at a limited rate.
@@ -83,19 +111,29 @@ impl Repairer {
             for name in self.machine.store.suspected_corruption().wait().await {
                 checked.retain(|_, at| at.elapsed() < SUSPECT_INTERVAL);
                 let is_due = checked.insert(name.clone(), Instant::now()).is_none();
-                if is_due && !self.ensure_intact(name.as_str()).await {
-                    self.request_check();
+                if is_due {
+                    self.ensure_intact(name.as_str()).await;
                 }
             }
         }
     }
 
     pub async fn check_all(&self) {
-        for name in self.subcluster_names() {
-            if !self.ensure_intact(&name).await {
-                self.request_check();
-            }
+        self.check(&self.subcluster_names()).await;
+    }
+
+    async fn check(&self, names: &BTreeSet<String>) {
+        for name in names {
+            self.ensure_intact(name).await;
         }
+        self.look_for_set_aside().await;
+    }
+
+    async fn look_for_set_aside(&self) {
+        let dir = self.machine.layout.set_aside();
+        let has_any = move || fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_some());
+        let has_any = task::spawn_blocking(has_any).await.unwrap_or(false);
+        self.has_set_aside.store(has_any, Ordering::Relaxed);
     }
 
     /// Compares a repository with the log, repairs it, and then reads its entire history and its newest files.
@@ -114,33 +152,92 @@ impl Repairer {
         checked.map_err(io::Error::other)?
     }
 
-    /// The number of repositories that are damaged and could not be repaired.
-    pub fn count_failures(&self) -> usize {
-        self.failures.lock().len()
+    /// See [`crate::Log::alerts`].
+    pub fn alerts(&self) -> Vec<String> {
+        let mut alerts = Vec::new();
+        let advice = self.advice();
+        match self.failures.lock().len() {
+            0 => {}
+            1 => alerts.push(format!("1 repository cannot be read (see the journal; {advice})")),
+            count => alerts
+                .push(format!("{count} repositories cannot be read (see the journal; {advice})")),
+        }
+        if self.has_set_aside.load(Ordering::Relaxed) {
+            alerts.push(SET_ASIDE.to_owned());
+        }
+        alerts
+    }
+
+    /// The ways out if a repository cannot be repaired.
+    fn advice(&self) -> &'static str {
+        if self.machine.is_only_member() {
+            "put the directory back, restore a backup, or run `ecconfigd recover` to see what \
+             continuing without it would lose"
+        } else {
+            "put the directory back, or start the other members"
+        }
     }
 
     /// Repairs the repositories that match neither the current state nor the state after any entry that is still to be
     /// applied.
     async fn repair_diverged(&self) {
+        let mut diverged = Vec::new();
         for name in self.subcluster_names() {
             let machine = self.machine.clone();
             let owned_name = name.clone();
             let has_diverged =
                 task::spawn_blocking(move || machine.has_diverged(&owned_name)).await;
+            // All of them go offline first, because clients do not wait for a slow repair.
             if has_diverged.unwrap_or(true) {
-                let _lock = self.machine.apply_lock.lock().await;
-                self.record_outcome(&name, self.machine.repair(&name).await);
+                let _ = repair::take_offline(&self.machine.store, &name);
+                diverged.push(name);
             }
+        }
+        for name in diverged {
+            let _lock = self.machine.apply_lock.lock().await;
+            self.record_outcome(&name, self.repair(&name).await);
         }
     }
 
-    pub(super) fn subcluster_names(&self) -> Vec<String> {
-        self.machine.state.current().subcluster_names().cloned().collect()
+    /// The subclusters in the log and on disk.
+    pub(super) fn subcluster_names(&self) -> BTreeSet<String> {
+        let state = self.machine.state.current();
+        let mut names = BTreeSet::from_iter(state.subcluster_names().cloned());
+        // A member that has lost its log keeps its repositories until it has the state again.
+        if state.applied.is_some() {
+            names.extend(self.machine.store.names().iter().map(ToString::to_string));
+        }
+        names
     }
 
-    /// Checks and repairs a repository. Returns whether it is intact afterwards.
-    pub(super) async fn ensure_intact(&self, name: &str) -> bool {
-        self.record_outcome(name, self.check_and_repair(name).await)
+    /// Checks and repairs a repository, and records the outcome.
+    pub(super) async fn ensure_intact(&self, name: &str) {
+        self.record_outcome(name, self.check_and_repair(name).await);
+    }
+
+    /// Repairs a repository of the log, and takes any other offline. The caller must hold the lock for applying entries.
+    async fn repair(&self, name: &str) -> Result<(), Error> {
+        if self.machine.state.current().has_subcluster(name) {
+            return self.machine.repair(name).await;
+        }
+        let store = self.machine.store.clone();
+        let name = name.to_owned();
+        let exclude = move || {
+            if repair::forget_if_absent(&store, &name)? {
+                return Ok(());
+            }
+            repair::take_offline(&store, &name)?;
+            let path = store.dir().join(&name);
+            Err(if is_subversion_repository(&path) {
+                Error::Subversion
+            } else {
+                Error::Corrupt(format!(
+                    "the log has no such subcluster, so move {} away",
+                    path.display()
+                ))
+            })
+        };
+        task::spawn_blocking(exclude).await.map_err(io::Error::other)?
     }
 
     /// Repairs a repository that is damaged or differs from the state, unless it is merely ahead of the state.
@@ -163,31 +260,41 @@ impl Repairer {
         if task::spawn_blocking(is_ahead).await.unwrap_or(false) {
             return Ok(());
         }
-        self.machine.repair(name).await
+        self.repair(name).await
     }
 
-    /// Records whether a repair has succeeded, and returns that. Logs a failure unless its cause is the same as last
-    /// time.
-    pub(super) fn record_outcome(&self, name: &str, repaired: Result<(), Error>) -> bool {
-        let cause = repaired.as_ref().err().map(text_with_cause);
-        if let Some(cause) = self.update_failure(name, cause) {
-            tracing::error!(
-                subcluster = name,
-                "cannot repair the repository of subcluster {name}, which differs from the \
-                 replication log: {cause}",
-            );
-        }
-        repaired.is_ok()
-    }
-
-    /// Records or clears a failure. Returns the cause if it is new.
-    fn update_failure(&self, name: &str, cause: Option<String>) -> Option<String> {
-        let mut failures = self.failures.lock();
-        let before = match &cause {
-            Some(cause) => failures.insert(name.to_owned(), cause.clone()),
-            None => failures.remove(name),
+    /// Records whether a repair has succeeded. Logs a failure unless its cause is the same as last time, and its end.
+    fn record_outcome(&self, name: &str, repaired: Result<(), Error>) {
+        let error = match repaired {
+            Ok(()) => {
+                if self.failures.lock().remove(name).is_some() {
+                    tracing::warn!(
+                        subcluster = name,
+                        "subcluster {name} agrees with the replication log again"
+                    );
+                }
+                return;
+            }
+            Err(error) => error,
         };
-        cause.filter(|cause| before.as_ref() != Some(cause))
+        let cause = text_with_cause(&error);
+        if self.failures.lock().insert(name.to_owned(), cause.clone()).as_ref() == Some(&cause) {
+            return;
+        }
+        let advice = match error {
+            Error::Subversion => {
+                "move it away and run `systemctl restart ecconfigd`, which creates global and \
+                 default, then import its history with `ecconfigd import-svn SOURCE NAME`"
+            }
+            _ if error.is_disk_unwritable() => "the repair continues when the disk accepts writes",
+            _ => self.advice(),
+        };
+        tracing::error!(
+            message_id = events::REPOSITORY_UNREADABLE,
+            subcluster = name,
+            "cannot repair the repository of subcluster {name}, which differs from the replication \
+             log: {cause}; nodes keep their files; {advice}",
+        );
     }
 }
 
@@ -247,7 +354,7 @@ pub async fn compare_on_all_members(local: &Member, name: &str) -> Result<(), Er
     let request = serde_json::to_vec(name).map_err(io::Error::other)?;
     let mut errors = Vec::new();
     for member in local.member_infos() {
-        let compared = if member.key == local.key {
+        let compared = if member.key == local.key || local.is_standalone() {
             local.repairer.compare(name).await.map_err(|error| error.to_string())
         } else {
             compare_at(local, &member, request.clone()).await
@@ -264,24 +371,4 @@ async fn compare_at(local: &Member, member: &MemberInfo, request: Vec<u8>) -> Re
     let response =
         link.call(COMPARE, request, COMPARE_TIMEOUT).await.map_err(|error| error.to_string())?;
     serde_json::from_slice(&response).map_err(|error| error.to_string())?
-}
-
-#[cfg(test)]
-mod tests {
-    use openraft::testing::log::StoreBuilder;
-
-    use super::*;
-    use crate::tests::openraft_suite::Builder;
-
-    #[tokio::test]
-    async fn failure_is_logged_once_until_it_is_repaired() {
-        let (_dir, _log, machine) = Builder.build().await.unwrap();
-        let repairer = Repairer::new(machine);
-        let cause = || Some("missing".to_owned());
-        assert_eq!(repairer.update_failure("default", cause()), cause());
-        assert_eq!(repairer.update_failure("default", cause()), None);
-        assert_eq!(repairer.update_failure("other", cause()), cause());
-        assert_eq!(repairer.update_failure("default", None), None);
-        assert_eq!(repairer.update_failure("default", cause()), cause());
-    }
 }

@@ -1,8 +1,8 @@
 //! Restores local repositories to the replicated state after damage or manual changes.
 //!
-//! [`Repairer`] checks repositories at startup, after a failed read, and on an administrator's request. `scrub` reads
-//! everything once a day. `restore` repairs one repository, and the state machine also uses it when it cannot apply
-//! an entry.
+//! [`Repairer`] checks repositories at startup, after a failed read, when `boot` has moved on disk, and on an
+//! administrator's request. `scrub` reads everything once a day.
+//! `restore` repairs one repository, and the state machine also uses it when it cannot apply an entry.
 
 mod check;
 mod restore;

@@ -199,8 +199,12 @@ impl StateMachine {
         let mut is_logged = false;
         let mut repairs = RepairSchedule::default();
         let result = loop {
-            if let Some(change) = change {
-                self.fetch_pack(proposal, change).await;
+            if let Some(change) = change
+                && !self.fetch_pack(proposal, change).await
+            {
+                let damage = Error::Corrupt("the pack of a change is missing".into());
+                self.skip_repository(&change.subcluster, &damage);
+                break Err(CommandResult::Failed);
             }
             let (mut cause, is_disk_unwritable) = match self.try_once(attempt, work.clone()).await {
                 WorkOutcome::Done(done) => break Ok(done),
@@ -219,11 +223,8 @@ impl StateMachine {
                     // The first repair may well have fixed it, so retry before logging an error.
                     Ok(()) if repairs.is_first() => continue,
                     Ok(()) => {}
-                    Err(damage)
-                        if self.is_only_member()
-                            && self.is_beyond_repair(&change.subcluster, &damage).await =>
-                    {
-                        self.abandon_repository(&change.subcluster, &damage);
+                    Err(damage) if self.is_only_member() && !damage.is_disk_unwritable() => {
+                        self.skip_repository(&change.subcluster, &damage);
                         break Err(CommandResult::Failed);
                     }
                     Err(error) => cause = format!("{cause}; {}", text_with_cause(&error)),
@@ -261,9 +262,9 @@ impl StateMachine {
             }
         };
 
-        // The repository was removed and no other member has a copy. Do not block the other subclusters.
+        // A recovery gives up a missing repository, which must not block the other subclusters.
         if let Error::NoSubcluster(name) = &error
-            && (self.is_only_member() || self.is_recovering)
+            && self.is_recovering
         {
             let rejection = Rejection::NoSubcluster(name.clone());
             return WorkOutcome::Abandoned(CommandResult::Rejected(rejection));
@@ -299,20 +300,16 @@ impl StateMachine {
         }
     }
 
-    /// Gives up on a repository that an administrator must restore, so that it does not block the other subclusters.
-    fn abandon_repository(&self, name: &str, damage: &Error) {
-        tracing::error!(
-            subcluster = name,
-            "cannot replay the latest changes of subcluster {name} from the replication log \
-             because its repository is damaged: {}",
-            text_with_cause(damage),
-        );
+    /// Lets the state advance without a repository that an administrator must put back, so that it does not block the
+    /// other subclusters. The repair then adds the skipped changes from the log.
+    fn skip_repository(&self, name: &str, damage: &Error) {
+        // The name is valid, because the state has it.
+        let _ = repair::take_offline(&self.store, name);
         self.obstacles.send_replace(Some(ApplyObstacle::Local(text_with_cause(damage))));
-        self.store.reopen(name);
     }
 
     /// Whether this server is the only member, so that no other can supply missing data.
-    fn is_only_member(&self) -> bool {
+    pub(crate) fn is_only_member(&self) -> bool {
         self.peers.others(&self.state.members()).next().is_none()
     }
 
@@ -328,29 +325,29 @@ impl StateMachine {
             self.prepare_replay(name, transaction)?;
         }
 
-        let quarantine = match (change.pack(), inline) {
-            (Some(pack), Some(inline)) => Some(Quarantine::from_inline(inline, pack)?),
-            (Some(pack), None) => self.inbox.find(pack),
-            (None, _) => None,
-        };
+        let quarantine = self.local_pack(change, inline)?;
         let quarantine = quarantine.as_ref();
-        let applied = match self.store.apply(change, quarantine) {
+        let mut applied = self.store.apply(change, quarantine);
+        // A stop must be stored even if the disk is full.
+        while matches!((&applied, &change.change), (Err(Error::DiskFull), Operation::SetRollout(_)))
+            && self.state.database.release_reserve()
+        {
+            applied = self.store.apply(change, quarantine);
+        }
+        let applied = match applied {
             // This server stopped after applying the change but before recording that it had.
             Err(Error::Stale { .. }) if self.is_in_history(change)? => {
                 result_from_history(&self.store, change)
             }
-            // For example, the reference was just moved manually, and the client must fetch first.
-            Err(error) if may_abort => return Err(error),
-            // From here on, the command cannot be aborted, so the repository is made to match the log.
-            Err(Error::Stale { .. }) => {
+            Err(Error::Stale { name: reference }) => {
                 if !is_replay {
-                    log_manual_change(name);
+                    log_manual_change(name, &reference);
                 }
                 self.reset_refs(name)?;
                 self.store.apply(change, quarantine)?
             }
             // The state has no such subcluster: the directory is from a later entry, or was added manually.
-            Err(Error::Exists(_)) => self.recreate(change, quarantine)?,
+            Err(Error::Exists(_)) if !may_abort => self.recreate(change, quarantine)?,
             applied => applied?,
         };
         if may_respond_early {
@@ -359,17 +356,25 @@ impl StateMachine {
         Ok(applied)
     }
 
+    /// The pack of a change, from its entry or from the inbox. Blocks.
+    pub(crate) fn local_pack(
+        &self,
+        change: &SubclusterChange,
+        inline: Option<&InlinePack>,
+    ) -> Result<Option<Quarantine>, Error> {
+        Ok(match (change.pack(), inline) {
+            (Some(pack), Some(inline)) => Some(Quarantine::from_inline(inline, pack)?),
+            (Some(pack), None) => self.inbox.find(pack),
+            (None, _) => None,
+        })
+    }
+
     /// Prepares a repository for a transaction that it may have received before the restart. Blocks.
     fn prepare_replay(&self, name: &str, transaction: &RefTransaction) -> Result<(), Error> {
         // The repository may have the overrides of a later entry, so reset them to those that this one had.
         self.store.set_overrides(name, &self.state.current().overrides_of(name))?;
 
-        let has_damaged_pack = self.store.prepare_replay(name, &transaction.updates)?;
-        // Cluster members check all packs at startup. On a single server, this error triggers the repair.
-        if has_damaged_pack && self.is_only_member() {
-            return Err(Error::Corrupt("some of its git objects are missing".into()));
-        }
-        Ok(())
+        self.store.prepare_replay(name, &transaction.updates)
     }
 
     /// Replays the creation of a subcluster whose repository already exists. If the repository was damaged before the
@@ -418,17 +423,18 @@ impl StateMachine {
         let state = self.state.current();
         let visible = snapshot.refs().iter().map(|value| (value.name.clone(), value.target));
         snapshot.overrides != state.overrides_of(name)
-            || state.refs_of(name).is_some_and(|refs| refs != visible.collect())
+            || state.refs_of(name) != Some(visible.collect())
     }
 
     /// Resets the references of a subcluster to the replicated state. Blocks.
     fn reset_refs(&self, name: &str) -> Result<(), Error> {
-        repair::restore(
-            &self.store,
-            name,
-            &self.refs_of(name),
-            &self.state.current().overrides_of(name),
-        )
+        let refs = self.refs_of(name);
+        // In an old copy, the commits would look unknown only because their descendants are missing.
+        if let Some(missing) = repair::find_missing_history(&self.store, name, &refs)? {
+            return Err(Error::Corrupt(missing));
+        }
+        self.set_aside_unknown_commits(name, &refs)?;
+        repair::restore(&self.store, name, &refs, &self.state.current().overrides_of(name))
     }
 }
 
@@ -463,11 +469,11 @@ pub(crate) fn text_with_cause(error: &Error) -> String {
     format!("{error}{}", cause.unwrap_or_default())
 }
 
-pub(crate) fn log_manual_change(name: &str) {
+pub(crate) fn log_manual_change(name: &str, references: &str) {
     tracing::error!(
         subcluster = name,
-        "repository of subcluster {name} was modified outside the cluster; resetting its branches \
-         and tags to the cluster's state; make changes only with eccfg or `git push`",
+        "repository of subcluster {name} was changed or replaced outside ecconfigd; resetting \
+         {references} as the replication log has them; make changes only with eccfg or `git push`",
     );
 }
 

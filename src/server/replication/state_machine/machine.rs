@@ -23,7 +23,7 @@ use tokio::sync::{Mutex, watch};
 use tokio::task;
 use tokio::time::sleep;
 
-use super::state::{AppliedState, SnapshotManifest};
+use super::state::{AppliedState, SnapshotManifest, record_entry};
 use super::state_store::StateStore;
 use crate::audit::AuditFiles;
 use crate::log::{AppendQueue, CommittedEntries, LogStore};
@@ -132,16 +132,17 @@ impl StateMachine {
     /// # Errors
     /// If a checkpoint has failed.
     pub(crate) async fn apply_committed(&self, entry: RaftEntry) -> io::Result<CommandResult> {
-        let RaftEntry { log_id, payload } = entry;
+        let log_id = entry.log_id;
         // Other members can commit an entry first, and the saved state must never be ahead of the local log.
         self.append_queue.wait_until_durable(log_id.index).await;
         let _lock = self.apply_lock.lock().await;
         let mut state = (*self.state.current()).clone();
         state.applied = Some(log_id);
+        record_entry(&mut state.state.history, &entry);
 
         let mut result = CommandResult::Applied(Vec::new());
         let mut needs_checkpoint = false;
-        match payload {
+        match entry.payload {
             EntryPayload::Blank => {}
             EntryPayload::Membership(membership) => {
                 state.membership = StoredMembership::new(Some(log_id), membership);
@@ -209,9 +210,12 @@ impl StateMachine {
                 repair::replace(&self.store, name, refs, overrides, &self.layout.spool())
                     .map_err(io::Error::other)?;
             }
+            self.set_aside_unknown_commits(name, refs).map_err(io::Error::other)?;
             if repair::restore(&self.store, name, refs, overrides).is_err() {
                 // The repository may be damaged.
-                repair::isolate_corrupt_files(&self.store, name).map_err(io::Error::other)?;
+                let is_replaceable = |_: &_| true;
+                repair::isolate_corrupt_files(&self.store, name, is_replaceable)
+                    .map_err(io::Error::other)?;
                 repair::bring_online(&self.store, name, refs, overrides)
                     .map_err(io::Error::other)?;
             }

@@ -16,19 +16,24 @@ use crate::proposal::entry::Proposal;
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 impl StateMachine {
-    /// Waits until the pack of one of an entry's changes is available locally.
-    pub(super) async fn fetch_pack(&self, proposal: &Proposal, change: &SubclusterChange) {
-        let Some(pack) = change.pack() else { return };
+    /// Waits until the pack of one of an entry's changes is available locally. Returns false if there is no other
+    /// member to wait for.
+    pub(super) async fn fetch_pack(&self, proposal: &Proposal, change: &SubclusterChange) -> bool {
+        let Some(pack) = change.pack() else { return true };
         if proposal.inline_pack(change).is_some() {
-            return;
+            return true;
         }
 
         let mut is_logged = false;
         while let Some(obstacle) = self.pack_obstacle(change).await {
+            // A recovery stops at the obstacle instead, and reports how many entries are lost.
+            if self.is_only_member() && !self.is_recovering {
+                return false;
+            }
             if self.peers.fetch_pack(&self.state.members(), pack, &self.inbox).await
                 || self.fetch_from_history(change).await
             {
-                return;
+                return true;
             }
             if !std::mem::replace(&mut is_logged, true) {
                 tracing::warn!(
@@ -41,13 +46,14 @@ impl StateMachine {
             self.obstacles.send_replace(Some(obstacle));
             sleep(RETRY_INTERVAL).await;
         }
+        true
     }
 
     /// Fetches a change's objects from a member's repository, because members delete a pack when they purge its entry.
     /// Returns whether any member had them.
     pub(super) async fn fetch_from_history(&self, change: &SubclusterChange) -> bool {
         let name = change.subcluster.clone();
-        let is_open = matches!(self.store.get_if_open(&name), Some(Ok(_)));
+        let is_open = self.store.get(&name).is_ok();
         // The fetch would create an empty repository, which clients would see.
         if !is_open && !matches!(change.change, Operation::Create(_)) {
             return false;

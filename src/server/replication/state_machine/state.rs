@@ -4,11 +4,12 @@ use std::io;
 use std::ops::Deref;
 
 use ecconfigd_base::state_format;
-use ecconfigd_state::State;
+use ecconfigd_state::{LogHistory, State};
+use openraft::EntryPayload;
 use serde::{Deserialize, Serialize};
 
 use crate::log::{APPLIED, Database, RAFT_STATE, Row};
-use crate::raft::{LogId, Membership};
+use crate::raft::{LogId, Membership, RaftEntry};
 
 /// The key in [`RAFT_STATE`] for the applied membership.
 pub(crate) const MEMBERSHIP: &str = "membership";
@@ -46,6 +47,21 @@ impl From<State> for AppliedState {
     fn from(state: State) -> Self {
         Self { state, ..Self::default() }
     }
+}
+
+/// Adds an entry to the running hash. The random ID of a request stands for its content, which another version of the
+/// program could serialize differently.
+pub(crate) fn record_entry(history: &mut LogHistory, entry: &RaftEntry) {
+    let leader = entry.log_id.leader_id;
+    let mut identity = vec![leader.term, leader.node_id];
+    match &entry.payload {
+        EntryPayload::Blank => {}
+        EntryPayload::Normal(proposal) => identity.push(proposal.request.id.nonce),
+        EntryPayload::Membership(membership) => {
+            identity.extend(membership.nodes().map(|(id, _)| *id).chain(membership.voter_ids()));
+        }
+    }
+    history.record(entry.log_id.index, &identity);
 }
 
 impl AppliedState {

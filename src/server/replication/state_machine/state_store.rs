@@ -195,14 +195,13 @@ impl StateStore {
 
     /// Runs a small write, using the log's reserved space if the disk is full. Blocks.
     pub(super) fn with_reserve(&self, write: impl Fn() -> io::Result<()>) -> io::Result<()> {
-        match write() {
-            Err(error)
-                if error.kind() == io::ErrorKind::StorageFull
-                    && self.database.release_reserve() =>
-            {
-                write()
+        loop {
+            match write() {
+                Err(error)
+                    if error.kind() == io::ErrorKind::StorageFull
+                        && self.database.release_reserve() => {}
+                result => return result,
             }
-            result => result,
         }
     }
 

@@ -1,4 +1,4 @@
-//! Keeps a copy of the accounts in a file, which seeds a new log if this one is lost.
+//! Keeps a copy of the accounts in a file, from which `recover` takes them if the log is lost.
 
 use std::io;
 use std::sync::Arc;

@@ -6,16 +6,15 @@ use std::{fs, io};
 use ecconfigd_accounts::AccountsFile;
 use ecconfigd_base::audit::AuditNotes;
 use ecconfigd_base::files;
+use ecconfigd_base::layout::Layout;
 use ecconfigd_base::message::io_error;
 use ecconfigd_base::state_format;
 use ecconfigd_base::time::unix_now;
 use ecconfigd_repository::{RemovedRepository, Store, SubclusterName, browse};
-use ecconfigd_state::{
-    AuditIndex, DeletedSubcluster, MAX_PUSHERS, Pushers, State, StateTable, apply_command,
-};
+use ecconfigd_state::{AuditIndex, DeletedSubcluster, MAX_PUSHERS, Pushers, State, StateTable};
 
-use super::{node_keys, standalone};
-use crate::member::Member;
+use super::{key_file, node_keys};
+use crate::audit::AuditFiles;
 
 /// Reads the state in a backup, or the one that `restore` or `recover` has left. `None` if there is no file. Blocks.
 pub fn read_state_file(path: &Path) -> io::Result<Option<State>> {
@@ -35,27 +34,39 @@ fn parse(content: &[u8]) -> io::Result<State> {
     Ok(state)
 }
 
-/// Builds the state of a new log, from the file that a restore or recovery has left, or else from the server's other
-/// files. Either way, the references are taken from the repositories on disk. Blocks.
-pub(crate) fn load(local: &Member) -> io::Result<State> {
-    let mut state = match read_state_file(&local.layout.initial_state())? {
+/// The state of a new log: the one that `restore` or `recover` has left, or else that of a new installation. Blocks.
+pub(crate) fn load(layout: &Layout, store: &Store) -> io::Result<State> {
+    let mut state = match read_state_file(&layout.initial_state())? {
         Some(inherited) => inherited.for_new_log(),
-        None => from_copies(local)?,
+        None => with_repositories(from_copies(layout, store)?, store),
     };
-    for command in standalone::differences(&local.machine.store, &state) {
-        let index_before_log = 0;
-        let (adopted, _outcome, _effects) = apply_command(&state, index_before_log, &command);
-        state = adopted;
-    }
+    // Keys from a newer backup may have been appended to the file.
+    state.secret_keys.merge(&key_file::stored_table(&layout.secret_keys())?);
     state.begin_epoch(getrandom::u64().map_err(io::Error::other)?);
     Ok(state)
 }
 
-/// Builds a state from the files that mirror it, for a new installation or a server that has lost its log.
-fn from_copies(local: &Member) -> io::Result<State> {
+/// Replaces the subclusters of a state with those on disk. One whose repository exists but cannot be read stays as
+/// it is.
+pub(crate) fn with_repositories(mut state: State, store: &Store) -> State {
+    for (name, snapshot) in store.snapshots() {
+        let refs = snapshot.refs().iter().map(|value| (value.name.clone(), value.target)).collect();
+        state.adopt_repository(name.as_str(), &refs, snapshot.overrides.clone(), unix_now());
+    }
+    let on_disk = store.names();
+    for name in Vec::from_iter(state.subcluster_names().cloned()) {
+        if on_disk.iter().all(|other| other.as_str() != name) {
+            state.remove_subcluster(&name);
+        }
+    }
+    state
+}
+
+/// Builds a state from the files that mirror it, without subclusters, for the first start or after a lost log.
+pub(crate) fn from_copies(layout: &Layout, store: &Store) -> io::Result<State> {
     let mut state = State::default();
-    state.raise_format(state_format::current(&local.layout)?);
-    let accounts = AccountsFile::of(&local.layout);
+    state.raise_format(state_format::current(layout)?);
+    let accounts = AccountsFile::of(layout);
     state.accounts = accounts.read().map_err(io_error)?.into();
     if state.accounts.is_empty() {
         tracing::error!(
@@ -63,22 +74,21 @@ fn from_copies(local: &Member) -> io::Result<State> {
             accounts.path().display()
         );
     }
-    let credentials = node_keys::read_copy(&local.layout.node_keys());
+    let credentials = node_keys::read_copy(&layout.node_keys());
     state.node_keys = credentials.node_keys;
     state.api_tokens = credentials.api_tokens;
-    state.secret_keys = local.key_file.public();
-    state.audit = local.machine.audit.scan()?;
+    state.audit = AuditFiles::new(layout.audit()).scan()?;
     if state.audit.files().next().is_some() {
         // Otherwise, removing the log would hide an edit.
-        AuditNotes::of(&local.layout).add(
+        AuditNotes::of(layout).add(
             "recomputed the checksums of all earlier audit records for a new replication log",
         )?;
     }
     // A clock that is ahead must not expire data early, so expiry advances no further than the newest audit record.
     let newest = state.audit.files().next_back().map_or(i64::MAX, |(_, file)| file.latest);
     state.advance_expiry(unix_now().min(newest));
-    state.pushers = logged_pushers(&local.machine.store);
-    state.deleted = retained_subclusters(&local.machine.store);
+    state.pushers = logged_pushers(store);
+    state.deleted = retained_subclusters(store);
     Ok(state)
 }
 

@@ -94,6 +94,11 @@ pub fn stored_secret_keys(path: &Path, subcluster: &str) -> io::Result<Vec<Secre
     Ok(records.iter().filter_map(|(recipient, _)| private.get(recipient)?.parse().ok()).collect())
 }
 
+/// The copy of the replicated table in a file of keys for secrets. Blocks.
+pub(crate) fn stored_table(path: &Path) -> io::Result<SecretKeyTable> {
+    Ok(StoredKeys::read(path)?.0.public)
+}
+
 /// The private keys, in memory and on disk. All methods block.
 pub(crate) struct KeyFile {
     path: PathBuf,
@@ -141,11 +146,6 @@ impl KeyFile {
             private,
         })?;
         Ok((state, content))
-    }
-
-    /// The copy of the replicated table.
-    pub(crate) fn public(&self) -> SecretKeyTable {
-        self.keys.lock().public.clone()
     }
 
     /// The private key for this recipient, unless it is missing or damaged.
@@ -211,7 +211,10 @@ mod tests {
         assert_eq!(fs::metadata(&path).unwrap().mode() & 0o777, 0o600);
         open().update(&[], || table(&keys[0], false)).unwrap();
         open().update(&[], || None).unwrap();
-        assert!(open().get(&recipient).is_some() && open().public().has("west", &recipient));
+        assert!(
+            open().get(&recipient).is_some()
+                && stored_table(&path).unwrap().has("west", &recipient)
+        );
         open().update(&[], || table(&keys[0], true)).unwrap();
         open().update(&keys, || None).unwrap();
         assert!(!fs::read_to_string(&path).unwrap().contains("AGE-SECRET-KEY"));

@@ -1,5 +1,4 @@
-//! Files that mirror the log or feed into it: the accounts, the copy of the node
-//! keys, the private keys for secrets and, on a standalone server, manually changed repositories.
+//! Files that mirror the log or feed into it: the accounts, the copy of the node keys, and the private keys for secrets.
 
 pub(crate) mod accounts;
 pub(crate) mod credentials;
@@ -7,4 +6,3 @@ pub(crate) mod initial_state;
 pub(crate) mod key_file;
 pub(crate) mod node_keys;
 pub(crate) mod secret_keys;
-pub(crate) mod standalone;

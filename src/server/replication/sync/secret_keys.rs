@@ -201,32 +201,6 @@ pub(crate) async fn export(local: &Arc<Member>, recipients: Vec<String>) -> Vec<
     task::spawn_blocking(read).await.unwrap_or_default()
 }
 
-/// Publishes the keys that were restored into a standalone server's file, but that its log does not know. Must run
-/// before [`sync_loop`], which replaces the file's table.
-pub(crate) async fn adopt_restored(local: &Member) {
-    let state = &local.machine.state;
-    let restored = local.key_file.public();
-    let unknown = state.current().secret_keys.unknown_in(&restored);
-    for (name, recipient, record) in unknown {
-        if local.key_file.get(recipient).is_none() {
-            continue;
-        }
-        // The first key is the current one, and the restored key takes its place.
-        let known_keys = state.current().secret_keys.of(name);
-        let replaces = known_keys.into_iter().next().map(|(current, _)| current);
-        let change = SecretKeyChange {
-            subcluster: name.to_owned(),
-            recipient: recipient.to_owned(),
-            operation: SecretKeyOperation::Create { replaces },
-            author: Author { who: record.by.clone(), from: "localhost".into(), when: record.when },
-        };
-        match submit(local, Submission::by_server(), Command::ChangeSecretKeys(change)).await {
-            Ok(()) => tracing::info!("restored secret key {recipient} of subcluster {name}"),
-            Err(error) => tracing::error!("cannot restore secret key {recipient}: {error}"),
-        }
-    }
-}
-
 /// Whether an entry of the membership is this server. A standalone server's entry keeps its first key.
 fn is_local(local: &Member, id: u64, member: &MemberInfo) -> bool {
     id == local.id || member.key == local.key

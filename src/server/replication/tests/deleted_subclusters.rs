@@ -1,7 +1,7 @@
 //! Subclusters that were deleted while a member was behind.
 
 use ecconfigd_git::protocol::Id;
-use ecconfigd_repository::{BOOT, RefUpdate, RemovedRepository};
+use ecconfigd_repository::{BOOT, RefUpdate, RemovedRepository, repair};
 use ecconfigd_state::{Command, Operation, RefTransaction, apply_command};
 use openraft::storage::RaftStateMachine;
 use openraft::testing::log::StoreBuilder;
@@ -25,7 +25,7 @@ async fn snapshot_removes_subclusters_that_it_does_not_contain() {
     apply_commands(&mut machine, [create("east"), create("west")].into_iter()).await;
     // This repository is not in the log.
     git2::Repository::init_bare(machine.store.dir().join("own")).unwrap();
-    machine.store.rescan().unwrap();
+    repair::take_offline(&machine.store, "own").unwrap();
     machine.install_snapshot(&meta, snapshot).await.unwrap();
     let names: Vec<String> = machine.store.names().iter().map(ToString::to_string).collect();
     assert_eq!(names, ["east", "own"]);
@@ -43,7 +43,7 @@ async fn snapshot_leaves_no_objects_of_a_deleted_subcluster_in_its_successor() {
     let Snapshot { meta, mut snapshot } = builder.build_snapshot().await.unwrap();
     let updates = vec![RefUpdate { name: BOOT.into(), old: Id::ZERO, new: shared }];
     for missed in [
-        Command::DeleteSubcluster { subcluster: "default".into(), is_retained: true },
+        Command::DeleteSubcluster { subcluster: "default".into() },
         command("default", Operation::Create(RefTransaction { updates, ..Default::default() })),
     ] {
         snapshot.state = apply_command(&snapshot.state, 3, &missed).0;
@@ -64,8 +64,7 @@ async fn subcluster_damaged_right_after_its_creation_is_recreated() {
     let before = machine.state.current();
     apply_commands(&mut machine, [create("west")].into_iter()).await;
     std::fs::write(machine.store.dir().join("west/packed-refs"), "damaged").unwrap();
-    machine.store.rescan().unwrap();
-    machine.store.reopen("west");
+    repair::take_offline(&machine.store, "west").unwrap();
     machine.state = machine.state.restarted(before, u64::MAX).into();
     apply_commands(&mut machine, [create("west")].into_iter()).await;
     assert!(machine.store.get("west").is_ok());

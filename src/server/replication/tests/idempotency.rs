@@ -233,8 +233,9 @@ async fn replay_into_a_removed_repository_does_not_block() {
     let [first, second, ..] = commits(&machine.store);
     outcomes(&mut machine, &[moves(Id::ZERO, first)]).await;
     std::fs::remove_dir_all(machine.store.dir().join("default")).unwrap();
-    machine.store.rescan().unwrap();
     machine.state = machine.state.restarted(machine.state.current(), u64::MAX).into();
     let outcomes = outcomes(&mut machine, &[moves(first, second)]).await;
-    assert_eq!(outcomes, [CommandResult::Rejected(Rejection::NoSubcluster("default".into()))]);
+    assert_eq!(outcomes, [CommandResult::Failed]);
+    assert_eq!(machine.state.current().value_of("default", BOOT), second);
+    assert!(machine.store.get("default").is_err() && !machine.store.dir().join("default").exists());
 }

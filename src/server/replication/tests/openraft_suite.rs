@@ -29,7 +29,7 @@ impl StoreBuilder<Types, LogStore, StateMachine, TempDir> for Builder {
         let names = Names::for_machine("mgr.example.com").unwrap();
         let (pair, _) = ensure(dir.path(), &names, std::time::SystemTime::now()).unwrap();
         let tls = Arc::new(ServerTls::new(pair).unwrap());
-        let inbox = Arc::new(Inbox::open(&repositories).unwrap());
+        let inbox = Arc::new(Inbox::new(&repositories));
         let log = LogStore::new(database.clone(), inbox).unwrap();
         let store = Arc::new(ConfigStore::open(repositories).unwrap());
         let state = Arc::new(StateStore::open(database, 1, Vec::new()).unwrap());

@@ -91,7 +91,7 @@ impl Peers {
     /// a server whose key has since changed.
     pub async fn responds(&self, member: &MemberInfo) -> bool {
         let link = PeerLink::new(member.clone(), Arc::default(), self.tls.clone());
-        match link.call(STATUS, Vec::new(), PROBE_TIMEOUT).await {
+        match link.call(STATUS, b"0".into(), PROBE_TIMEOUT).await {
             // A rejection means that the member is up but does not know this server yet.
             Ok(_) | Err(PeerError::Rejected { .. }) => true,
             Err(_) => false,

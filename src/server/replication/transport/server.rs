@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use ecconfigd_api::Impairment;
 use ecconfigd_tls::KeyId;
 use hyper::body::Incoming;
 use hyper::server::conn::http2;
@@ -112,6 +113,13 @@ async fn respond_to_post(
     let local = &log.member;
     let StateMachine { store, peers, .. } = &local.machine;
     match authorized.path() {
+        // Until it is known which history stays, none may grow or be overwritten.
+        APPEND | VOTE | PRE_VOTE | SUCCESSOR | SNAPSHOT | PROPOSE | FORWARD
+            if local.has_diverged() =>
+        {
+            Err(unavailable(Impairment::Diverged))
+        }
+
         // openraft's messages.
         APPEND => append_entries(local, authorized.json(request).await?).await,
         VOTE => vote(local, authorized.json(request).await?).await,
@@ -126,7 +134,7 @@ async fn respond_to_post(
         CATCH_UP => json(&local.catch_up().await.map_err(unavailable)?),
 
         // Membership and leadership.
-        STATUS => json(&local.own_status()),
+        STATUS => json(&local.status_for(authorized.json(request).await?)),
         LOG_POSITION => json(&stale_log::own_position(local).await.map_err(unavailable)?),
         ANNOUNCE => {
             let has_entries = request.uri().query() == Some(HAS_ENTRIES);

@@ -13,6 +13,7 @@ use http_body_util::combinators::UnsyncBoxBody;
 use openraft::raft::StreamAppendError;
 use serde::{Deserialize, Serialize};
 
+use crate::health::divergence::HistorySample;
 use crate::proposal::entry::{CommandResult, Proposal};
 use crate::raft::{LogId, SnapshotMeta, Types, Vote};
 use crate::state_machine::state::SnapshotManifest;
@@ -33,7 +34,7 @@ pub const PROPOSE: &str = "/v13/propose";
 pub const READ: &str = "/read";
 /// Makes the member apply every committed entry before it responds.
 pub const CATCH_UP: &str = "/catch-up";
-/// The [`PeerStatus`] of the responding member.
+/// The [`PeerStatus`] of the responding member, given the index that the sender has applied.
 pub const STATUS: &str = "/standing";
 /// The [`LogPosition`] of the responding member.
 pub const LOG_POSITION: &str = "/promise";
@@ -112,6 +113,7 @@ pub struct PeerStatus {
     pub may_lead: bool,
     /// The voters to which its requests fail.
     pub unreachable: BTreeSet<u64>,
+    pub history: HistorySample,
 }
 
 /// The end of a member's log, and its vote.

@@ -28,11 +28,9 @@ pub struct Inbox {
 }
 
 impl Inbox {
-    /// Opens the inbox in the `repositories` directory, creating it if necessary.
-    pub fn open(repositories: &Path) -> io::Result<Self> {
-        let dir = repositories.join(DIR);
-        ensure_dir(&dir)?;
-        Ok(Self { dir, known: Mutex::default() })
+    /// The inbox in the `repositories` directory. Its directory is created with the first pack.
+    pub fn new(repositories: &Path) -> Self {
+        Self { dir: repositories.join(DIR), known: Mutex::default() }
     }
 
     /// Stores a quarantined pack. Idempotent. The pack is durable once [`Inbox::sync`] returns.
@@ -40,6 +38,10 @@ impl Inbox {
         let Some(pushed) = quarantine.pushed() else { return Ok(()) };
         // The pack's name is what marks it as present, so it must come after both the content and the index.
         quarantine.sync()?;
+        if !self.dir.exists() {
+            ensure_dir(&self.dir)?;
+            sync_dir(self.repositories())?;
+        }
         for extension in ["idx", "pack"] {
             let target = self.file(pushed, extension);
             match fs::hard_link(quarantine.file(extension), &target) {
@@ -65,8 +67,7 @@ impl Inbox {
     /// [`Error::BadPack`] if the content does not match the name, or another error if the pack cannot be read or
     /// written.
     pub fn receive(&self, pushed: &PushedPack, input: impl BufRead) -> Result<Quarantine, Error> {
-        let parent = self.dir.parent().expect("the inbox is in the repositories directory");
-        let quarantine = Quarantine::receive_standalone(parent, input)?;
+        let quarantine = Quarantine::receive_standalone(self.repositories(), input)?;
         if quarantine.pack() != Some(&pushed.pack) {
             return Err(Error::BadPack(format!(
                 "corrupt pack: the data received from another member does not match checksum {}",
@@ -77,6 +78,10 @@ impl Inbox {
         self.store(&quarantine)?;
         self.sync()?;
         Ok(quarantine)
+    }
+
+    fn repositories(&self) -> &Path {
+        self.dir.parent().expect("the inbox is in the repositories directory")
     }
 
     /// The pack with this name, if the inbox has it.
@@ -178,7 +183,8 @@ impl Inbox {
     }
 
     fn list(&self) -> io::Result<Vec<PushedPack>> {
-        let names = fs::read_dir(&self.dir)?.map(|entry| Ok(entry?.file_name()));
+        let entries = if_present(fs::read_dir(&self.dir))?.into_iter().flatten();
+        let names = entries.map(|entry| Ok(entry?.file_name()));
         let names: Vec<_> = names.collect::<io::Result<_>>()?;
         Ok(names
             .iter()
@@ -226,7 +232,7 @@ mod tests {
     fn pack_received_concurrently_is_stored() {
         let dir = tempfile::tempdir().unwrap();
         let (pushed, content) = pack(dir.path());
-        let inbox = Inbox::open(dir.path()).unwrap();
+        let inbox = Inbox::new(dir.path());
         for _ in 0..20 {
             thread::scope(|scope| {
                 for _ in 0..4 {
@@ -252,7 +258,7 @@ mod tests {
     fn publishing_replaces_an_empty_pack_file() {
         let dir = tempfile::tempdir().unwrap();
         let (pushed, content) = pack(dir.path());
-        let inbox = Inbox::open(dir.path()).unwrap();
+        let inbox = Inbox::new(dir.path());
         let received = Quarantine::receive_standalone(dir.path(), &content[..]).unwrap();
         let inline_pack = InlinePack::of(&received).unwrap().unwrap();
         let objects = dir.path().join("objects");

@@ -112,19 +112,6 @@ pub(crate) fn list(objects: &Path) -> io::Result<Vec<PackFile>> {
     Ok(packs)
 }
 
-/// Whether all packs are intact, meaning that none is empty, truncated or missing its index.
-pub(crate) fn are_all_intact(objects: &Path) -> io::Result<bool> {
-    for entry in fs::read_dir(objects.join("pack"))? {
-        let path = entry?.path();
-        let is_pack = path.extension().is_some_and(|extension| extension == "pack");
-        let stem = path.with_extension("");
-        if is_pack && !(PackFile { stem, objects: 0 }.is_intact()?) {
-            return Ok(false);
-        }
-    }
-    Ok(true)
-}
-
 /// Whether a pack ends with the checksum in its file name. It does not if it is truncated or unreadable.
 pub(crate) fn is_named_after_checksum(path: &Path) -> bool {
     let pack = PackFile { stem: path.with_extension(""), objects: 0 };

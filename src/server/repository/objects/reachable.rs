@@ -8,23 +8,13 @@ use git2::{ErrorCode, ObjectType, Oid, Repository};
 use super::large::LargeObjectGuard;
 use crate::Error;
 
-/// How blobs are checked. All other objects are always read and verified against their IDs.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum BlobCheck {
-    /// The object must exist.
-    Exists,
-    /// The object is read and verified against its ID.
-    Read,
-}
-
-/// Calls `found` once for each object that is reachable from `tips`.
+/// Calls `found` once for each object that is reachable from `tips`. Each is read and verified against its ID.
 ///
 /// # Errors
 /// [`Error::Corrupt`] at the first object that is missing or corrupt.
 pub(crate) fn walk(
     repository: &Repository,
     tips: impl IntoIterator<Item = Oid>,
-    blobs: BlobCheck,
     mut found: impl FnMut(Oid) -> Result<(), Error>,
 ) -> Result<(), Error> {
     let odb = repository.odb()?;
@@ -56,13 +46,11 @@ pub(crate) fn walk(
                 let tag = repository.find_tag(id).map_err(missing)?;
                 todo.push((tag.target_id(), tag.target_type()));
             }
-            _ if blobs == BlobCheck::Read => {
+            _ => {
                 let mut large = LargeObjectGuard::default();
                 large.admit(repository, id).map_err(missing)?;
                 odb.read(id).map_err(missing)?;
             }
-            _ if odb.exists(id) => {}
-            _ => return Err(missing_object(id)),
         }
     }
     Ok(())
@@ -70,11 +58,7 @@ pub(crate) fn walk(
 
 fn missing(error: git2::Error, id: Oid) -> Error {
     match error.code() {
-        ErrorCode::NotFound => missing_object(id),
+        ErrorCode::NotFound => Error::Corrupt(format!("object {id} is missing")),
         _ => Error::Corrupt(format!("cannot read object {id}: {}", error.message())),
     }
-}
-
-fn missing_object(id: Oid) -> Error {
-    Error::Corrupt(format!("object {id} is missing"))
 }

@@ -8,11 +8,10 @@ use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use ecconfigd_base::files;
 use ecconfigd_git::protocol::Id;
 use git2::{Config, ConfigLevel, Oid, Repository, Signature};
 
-use crate::{Error, FILE_MODE, RefUpdate};
+use crate::RefUpdate;
 
 /// The length of a hexadecimal object ID.
 const DIGITS: usize = Id::HEX_LEN;
@@ -51,16 +50,6 @@ fn append_if_enabled(repository: &Repository, name: &str, update: &RefUpdate, wh
     }
 }
 
-/// The values in a ref's reflog, oldest first. Invalid lines are skipped, because the file may have been copied in the
-/// middle of a write.
-pub(crate) fn past_values(repository: &Repository, name: &str) -> Vec<Oid> {
-    let log = fs::read(repository.path().join("logs").join(name)).unwrap_or_default();
-    let mut values: Vec<Oid> = log.split(|&byte| byte == b'\n').flat_map(ids).flatten().collect();
-    values.retain(|id| !id.is_zero());
-    values.dedup();
-    values
-}
-
 /// The new value in the last reflog entry, unless that line is incomplete or unusually long.
 fn newest_value(log: &Path) -> Option<Id> {
     let file = File::open(log).ok()?;
@@ -72,17 +61,6 @@ fn newest_value(log: &Path) -> Option<Id> {
     let last_break = lines.iter().rposition(|&byte| byte == b'\n')?;
     let [_old, new] = ids(&lines[last_break + 1..]);
     new.map(Id::from)
-}
-
-/// Removes the reflog entries that refer to missing objects, which `git fsck` reports as errors.
-pub(crate) fn remove_missing(repository: &Repository, name: &str) -> Result<(), Error> {
-    let odb = repository.odb()?;
-    for name in [name, "HEAD"] {
-        let path = repository.path().join("logs").join(name);
-        let Ok(log) = fs::read(&path) else { continue };
-        files::replace(&path, &filtered(&log, |id| odb.exists(id)), FILE_MODE, None)?;
-    }
-    Ok(())
 }
 
 /// The reflog entries whose objects all exist.

@@ -66,11 +66,6 @@ impl Revisions {
         }
     }
 
-    /// All commits, oldest first.
-    pub(crate) fn into_commits(self) -> Vec<Oid> {
-        self.commits
-    }
-
     pub(crate) fn head(&self) -> Option<Head> {
         let commit = *self.commits.last()?;
         Some(Head { commit: commit.into(), revision: self.commits.len() as u64 })

@@ -1,7 +1,7 @@
 //! Finds corrupt files in a repository and moves them aside: refs, packs, loose objects, and the files that git needs
 //! to open it.
 //!
-//! Their content is then restored from another member ([`super::offline`]).
+//! Their content is then restored from the log or another member ([`super::offline`]).
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, ErrorKind, Read};
@@ -16,7 +16,7 @@ use crate::segments::ensure_dir;
 use crate::updates::{intent_record, overrides};
 
 /// The directory in the repository that corrupt files are moved to. A newer file replaces one with the same name.
-pub(super) const CORRUPT_DIR: &str = "ecconfigd-damaged";
+const CORRUPT_DIR: &str = "ecconfigd-damaged";
 /// Maximum size of a loose ref, in bytes.
 const MAX_REF_FILE: u64 = 4096;
 /// The length of the trailing checksum of a pack, an index or a related file, in bytes.
@@ -68,9 +68,6 @@ pub(crate) fn objects(repository: &Path) -> io::Result<Vec<PathBuf>> {
 
 /// Moves these files aside, and returns their paths relative to the repository.
 pub(super) fn move_all_aside(repository: &Path, corrupt: &[PathBuf]) -> io::Result<Vec<String>> {
-    if corrupt.iter().any(|path| path.starts_with(repository.join("objects"))) {
-        mark_repair_unfinished(repository)?;
-    }
     for path in corrupt {
         move_aside(repository, path)?;
         if path.extension().is_some_and(|extension| extension == "pack" || extension == "idx") {
@@ -84,24 +81,6 @@ pub(super) fn move_all_aside(repository: &Path, corrupt: &[PathBuf]) -> io::Resu
     }
     let name = |path: &PathBuf| path.strip_prefix(repository).unwrap_or(path).to_owned();
     Ok(corrupt.iter().map(|path| name(path).to_string_lossy().into_owned()).collect())
-}
-
-fn mark_repair_unfinished(repository: &Path) -> io::Result<()> {
-    let dir = repository.join(CORRUPT_DIR);
-    ensure_dir(&dir)?;
-    File::create(unfinished_marker(repository))?.sync_all()?;
-    sync_dir(&dir)?;
-    sync_dir(repository)
-}
-
-pub(super) fn mark_repair_finished(repository: &Path) {
-    // A leftover marker only prevents a reset, which is no reason not to serve the repository.
-    let _ = fs::remove_file(unfinished_marker(repository));
-}
-
-/// An empty file that exists from before objects are moved aside until they are restored.
-pub(super) fn unfinished_marker(repository: &Path) -> PathBuf {
-    repository.join(CORRUPT_DIR).join("repair-unfinished")
 }
 
 fn parent_of(path: &Path) -> &Path {

@@ -1,14 +1,16 @@
 //! Repairs a corrupt repository while it is offline, given its correct state. Corrupt files are moved aside, objects
-//! are fetched from another member, and the refs and overrides are rewritten.
+//! come from the log or from another member, and the refs and overrides are rewritten.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::{self, BufRead};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use ecconfigd_base::files::{sync_dir, sync_tree};
 use ecconfigd_git::libgit2;
+use ecconfigd_git::protocol::Id;
+use ecconfigd_momentum::is_subversion_repository;
 use ecconfigd_state::Overrides;
 use git2::Repository;
 
@@ -52,14 +54,38 @@ pub fn is_intact(
 pub fn take_offline(store: &Store, name: &str) -> Result<(), Error> {
     let known = store.last_opened(name);
     let name = SubclusterName::parse(name)?;
-    store.slots_mut().insert(name, Slot::Repairing(known));
+    store.slots_mut().insert(name, Slot::Offline(known));
     Ok(())
+}
+
+/// Stops listing a subcluster whose directory does not exist, and returns whether it has.
+pub fn forget_if_absent(store: &Store, name: &str) -> Result<bool, Error> {
+    let is_absent = !path_of(store, name)?.try_exists()?;
+    if is_absent {
+        store.slots_mut().remove(name);
+    }
+    Ok(is_absent)
 }
 
 /// Moves corrupt files aside and recreates missing ones, or the entire repository if necessary. Returns the names of
 /// the affected files.
-pub fn isolate_corrupt_files(store: &Store, name: &str) -> Result<Vec<String>, Error> {
+///
+/// `is_replaceable` says whether a pack or another file in `objects` has a copy elsewhere. One that has none stays,
+/// because most of its objects may still be readable.
+pub fn isolate_corrupt_files(
+    store: &Store,
+    name: &str,
+    is_replaceable: impl Fn(&Path) -> bool,
+) -> Result<Vec<String>, Error> {
     let path = path_of(store, name)?;
+    if is_subversion_repository(&path) {
+        return Err(Error::Subversion);
+    }
+    // Nothing is created in vain, because it would be in the way when somebody puts the directory back.
+    let objects = path.join("objects");
+    if !objects.try_exists()? && !is_replaceable(&objects) {
+        return Err(Error::Corrupt(format!("{} is missing or empty", path.display())));
+    }
     let mut corrupt = match fs::symlink_metadata(&path) {
         // A dangling symlink may point to an unmounted disk.
         Ok(_) if !path.is_dir() => {
@@ -67,7 +93,7 @@ pub fn isolate_corrupt_files(store: &Store, name: &str) -> Result<Vec<String>, E
         }
         Ok(_) => Vec::new(),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            fs::create_dir(&path)?;
+            fs::create_dir_all(&path)?;
             vec!["the entire repository".to_owned()]
         }
         Err(error) => return Err(error.into()),
@@ -80,16 +106,31 @@ pub fn isolate_corrupt_files(store: &Store, name: &str) -> Result<Vec<String>, E
         known.invalidate_handles();
     }
     corrupt.extend(rebuilt?);
-    let found = [corruption::files(&path)?, corruption::objects(&path)?].concat();
+    let mut found = corruption::files(&path)?;
+    found.extend(corruption::objects(&path)?.into_iter().filter(|file| is_replaceable(file)));
     corrupt.extend(corruption::move_all_aside(&path, &found)?);
     corrupt.extend(create_missing_files(&path)?);
     Ok(corrupt)
 }
 
-/// Whether a repair has moved objects aside that have not been restored yet.
-pub fn is_unfinished(store: &Store, name: &str) -> Result<bool, Error> {
+/// The packs and other files in `objects` that are corrupt. Reads all of them.
+pub fn find_corrupt_objects(store: &Store, name: &str) -> Result<Vec<PathBuf>, Error> {
+    Ok(corruption::objects(&path_of(store, name)?)?)
+}
+
+/// Adds the packs that the repository lacks. Each comes with the values that its log entry gives to refs.
+pub fn import_logged_packs(
+    store: &Store,
+    name: &str,
+    packs: &[(Quarantine, Vec<Id>)],
+) -> Result<(), Error> {
     let path = path_of(store, name)?;
-    Ok(path.is_dir() && corruption::unfinished_marker(&path).try_exists()?)
+    let repository = Repository::open_bare(&path)?;
+    let odb = repository.odb()?;
+    let lacks = |tips: &[Id]| tips.iter().any(|tip| !odb.exists((*tip).into()));
+    // Decided first, because each lookup that fails rereads the list of packs.
+    let missing = Vec::from_iter(packs.iter().filter(|(_, tips)| lacks(tips)));
+    missing.iter().try_for_each(|(pack, _)| pack.publish(&path.join("objects")))
 }
 
 /// Walks the entire history of these refs and describes the first missing object, if any.
@@ -122,18 +163,12 @@ pub fn bring_online(
     let name = SubclusterName::parse(name)?;
     let path = store.path(&name);
     let known = store.last_opened(name.as_str());
-    let mut repaired = {
+    let repaired = {
         // A write that began before the repair may still be running. `reread` below takes this lock again.
         let _writer = known.as_ref().map(|known| known.writer());
         overrides::write(&path, overrides)?;
         set_refs(&libgit2::open(&path)?, refs)?
     };
-    corruption::mark_repair_finished(&path);
-    if let Some(known) = &known {
-        // These refs were reset at startup because their objects were missing.
-        let restored_refs = known.take_restored_refs();
-        repaired.lost.extend(repaired.manual.extract_if(.., |name| restored_refs.contains(name)));
-    }
     let subcluster = match known {
         Some(known) => known.reread().map(|()| known)?,
         None => Arc::new(store.open_subcluster(&name)?),
@@ -142,7 +177,7 @@ pub fn bring_online(
     Ok(repaired)
 }
 
-fn path_of(store: &Store, name: &str) -> Result<std::path::PathBuf, Error> {
+pub(super) fn path_of(store: &Store, name: &str) -> Result<PathBuf, Error> {
     let name = SubclusterName::parse(name)?;
     Ok(store.path(&name))
 }
@@ -169,7 +204,7 @@ fn create_missing_files(path: &Path) -> Result<Vec<String>, Error> {
 }
 
 /// The on-disk values of all branches and tags and of the refs in `names`, sorted by name.
-fn refs_on_disk(repository: &Repository, names: &[Ref]) -> Result<Vec<Ref>, Error> {
+pub(super) fn refs_on_disk(repository: &Repository, names: &[Ref]) -> Result<Vec<Ref>, Error> {
     let mut names: BTreeSet<String> = names.iter().map(|(name, _)| name.clone()).collect();
     for reference in repository.references()? {
         let reference = reference?;

@@ -110,7 +110,7 @@ mod tests {
         let intact = fs::read(&index).unwrap();
         fs::write(&index, "garbage").unwrap();
 
-        let reported = isolate_corrupt_files(&store, "west").unwrap();
+        let reported = isolate_corrupt_files(&store, "west", |_| true).unwrap();
         assert!(reported.iter().any(|name| index.ends_with(name)), "{reported:?}");
         assert!(pack.exists());
         assert_eq!(fs::read(&index).unwrap(), intact);

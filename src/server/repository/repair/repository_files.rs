@@ -3,8 +3,6 @@
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::thread;
-use std::time::Duration;
 
 use ecconfigd_base::files::if_present;
 use ecconfigd_git::pack_format::PackIndex;
@@ -13,19 +11,16 @@ use ecconfigd_momentum::is_subversion_repository;
 use git2::{Oid, Repository};
 
 use super::restore::Ref;
-use crate::objects::reachable::{self, BlobCheck};
+use crate::objects::reachable;
 use crate::refs::revisions::Revisions;
 use crate::refs::snapshot::ref_on_disk;
 use crate::refs::{ref_names, reflog};
 use crate::subclusters::create::create_files;
-use crate::updates::{intent_record, overrides};
+use crate::updates::overrides;
 use crate::{BOOT, Error, Head, RUNNING, SubclusterName};
 
-/// Maximum number of attempts to read the same refs twice in a row with no multi-ref update in progress.
-const MAX_READ_ATTEMPTS: u32 = 50;
-const READ_INTERVAL: Duration = Duration::from_millis(5);
-/// The files that are neither objects nor refs.
-const PLAIN_FILES: [&str; 4] = ["HEAD", "config", "description", overrides::FILE];
+/// The files that are neither objects nor refs, and that the replicated state does not have.
+const PLAIN_FILES: [&str; 3] = ["HEAD", "config", "description"];
 /// The extensions of a pack and the files that belong to it.
 const PACK_EXTENSIONS: [&str; 6] = ["pack", "idx", "rev", "keep", "promisor", "mtimes"];
 
@@ -46,8 +41,7 @@ pub fn file_kind(file: &str) -> Option<FileKind> {
     let parts: Vec<&str> = file.split('/').collect();
     match parts[..] {
         [name]
-            if PLAIN_FILES.contains(&name)
-                || [intent_record::FILE, "packed-refs"].contains(&name) =>
+            if PLAIN_FILES.contains(&name) || [overrides::FILE, "packed-refs"].contains(&name) =>
         {
             Some(FileKind::Other)
         }
@@ -88,8 +82,6 @@ pub struct RepositoryState {
     pub refs: Vec<Ref>,
     /// The refs whose targets are missing. The server does not advertise them either.
     pub dangling: Vec<Ref>,
-    /// The name and content of the intent record, if a crash interrupted a multi-ref update. Startup completes it.
-    pub intent_record: Option<(&'static str, Vec<u8>)>,
 }
 
 impl RepositoryFiles {
@@ -113,18 +105,8 @@ impl RepositoryFiles {
     /// it, because `config` can name commands and other files.
     ///
     /// # Errors
-    /// [`Error::Corrupt`] if the intent record would write other files than refs, or another error if a file cannot be
-    /// replaced.
+    /// If a file cannot be replaced.
     pub fn adopt(path: &Path, name: &SubclusterName) -> Result<(), Error> {
-        let updates = intent_record::read(path)?.into_iter().flat_map(|record| record.updates);
-        for update in updates {
-            if !ref_names::is_allowed(&update.name) || !ref_names::is_valid(&update.name) {
-                let name = update.name.escape_debug();
-                return Err(Error::Corrupt(format!(
-                    "invalid reference \"{name}\" in the intent record"
-                )));
-            }
-        }
         for file in ["config", "HEAD"] {
             if_present(fs::remove_file(path.join(file)))?;
         }
@@ -154,38 +136,23 @@ impl RepositoryFiles {
         repository.odb().is_ok_and(|odb| ids.all(|id| odb.exists(id.into())))
     }
 
+    /// Whether `commit` is `tip` or one of its ancestors.
+    pub fn has_in_history(&self, tip: Id, commit: Id) -> bool {
+        let Ok(repository) = self.handle() else { return false };
+        tip == commit || repository.graph_descendant_of(tip.into(), commit.into()).unwrap_or(false)
+    }
+
     /// Opens a new handle, so that its list of packs is up to date.
     fn handle(&self) -> Result<Repository, Error> {
         Ok(Repository::open_bare(&self.path)?)
     }
 
-    /// Reads a consistent set of refs, which never includes only part of a multi-ref update.
+    /// Reads the refs.
     ///
     /// # Errors
     /// [`Error::Corrupt`] if `boot` or `running` is corrupt, or another error if a ref cannot be read.
     pub fn read_state(&self) -> Result<RepositoryState, Error> {
-        let mut last = None;
-        for _ in 0..MAX_READ_ATTEMPTS {
-            let before = self.intent_record()?;
-            let refs = self.refs()?;
-            // A whole update can fit between the two looks at the record, so the refs must also be the same twice.
-            if before.is_none() && self.intent_record()?.is_none() && last.as_ref() == Some(&refs) {
-                return self.state_of(refs, None);
-            }
-            last = Some(refs);
-            thread::sleep(READ_INTERVAL);
-        }
-        // An intent record that persists this long was left by a crash.
-        let intent_record = self.intent_record()?;
         let refs = self.refs()?;
-        self.state_of(refs, intent_record.map(|content| (intent_record::FILE, content)))
-    }
-
-    fn state_of(
-        &self,
-        refs: Vec<Ref>,
-        intent_record: Option<(&'static str, Vec<u8>)>,
-    ) -> Result<RepositoryState, Error> {
         let repository = self.handle()?;
         let odb = repository.odb()?;
         let (refs, dangling): (Vec<Ref>, Vec<Ref>) =
@@ -194,7 +161,7 @@ impl RepositoryFiles {
             Some((name, id)) => {
                 Err(Error::Corrupt(format!("{name} points to missing object {id}")))
             }
-            None => Ok(RepositoryState { refs, dangling, intent_record }),
+            None => Ok(RepositoryState { refs, dangling }),
         }
     }
 
@@ -217,10 +184,6 @@ impl RepositoryFiles {
         }
         refs.sort();
         Ok(refs)
-    }
-
-    fn intent_record(&self) -> Result<Option<Vec<u8>>, Error> {
-        Ok(read(&self.path.join(intent_record::FILE))?)
     }
 
     /// The names and contents of the files that are neither objects nor refs.
@@ -272,7 +235,7 @@ impl RepositoryFiles {
     pub fn check(&self, refs: &[Ref], mut exists: impl FnMut(Id) -> bool) -> Result<usize, Error> {
         let mut count = 0;
         let tips = refs.iter().map(|(_, id)| Oid::from(*id));
-        reachable::walk(&self.handle()?, tips, BlobCheck::Read, |id| {
+        reachable::walk(&self.handle()?, tips, |id| {
             count += 1;
             if exists(id.into()) {
                 Ok(())
@@ -326,17 +289,5 @@ mod tests {
         fs::write(path.join("HEAD"), "ref: refs/heads/other\n").unwrap();
         RepositoryFiles::adopt(path, &name).unwrap();
         assert_eq!(contents(), own);
-
-        for (reference, is_accepted) in
-            [(BOOT, true), ("commondir", false), ("refs/heads/../../config", false)]
-        {
-            let record = serde_json::json!({
-                "updates": [{ "name": reference, "old": Id::ZERO, "new": Id::ZERO }],
-                "who": "admin", "from": "", "when": 0,
-            });
-            fs::write(path.join(intent_record::FILE), record.to_string()).unwrap();
-            let result = RepositoryFiles::adopt(path, &name);
-            assert_eq!(result.is_ok(), is_accepted, "{reference}: {result:?}");
-        }
     }
 }

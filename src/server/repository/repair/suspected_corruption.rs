@@ -2,7 +2,6 @@
 //! verifies each object against its ID.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use git2::ErrorClass;
 use parking_lot::Mutex;
@@ -15,16 +14,9 @@ use crate::{Error, SubclusterName};
 pub struct SuspectedCorruption {
     names: Mutex<BTreeSet<SubclusterName>>,
     reported: Notify,
-    /// Whether a task checks and repairs reported subclusters.
-    can_repair: AtomicBool,
 }
 
 impl SuspectedCorruption {
-    /// Declares that a task now checks and repairs reported subclusters.
-    pub fn enable_repair(&self) {
-        self.can_repair.store(true, Ordering::Relaxed);
-    }
-
     /// Waits for a report, then takes all reported subclusters.
     pub async fn wait(&self) -> BTreeSet<SubclusterName> {
         loop {
@@ -36,14 +28,14 @@ impl SuspectedCorruption {
         }
     }
 
-    /// Reports a read error. If the repository will be repaired, the returned error asks the client to retry.
+    /// Reports a read error. If it suggests corruption, the returned error asks the client to retry.
     pub(crate) fn report(&self, name: &SubclusterName, error: Error) -> Error {
         let Error::Git(cause) = &error else { return error };
         let is_object_error = matches!(
             cause.class(),
             ErrorClass::Odb | ErrorClass::Zlib | ErrorClass::Object | ErrorClass::Indexer
         );
-        if !is_object_error || !self.can_repair.load(Ordering::Relaxed) {
+        if !is_object_error {
             return error;
         }
         if self.names.lock().insert(name.clone()) {

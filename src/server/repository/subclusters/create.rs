@@ -33,9 +33,10 @@ impl Store {
         let name = SubclusterName::parse(name)?;
         let _guard = self.lock_list();
         if self.is_taken(&name) {
-            return match self.slots().get(&name) {
+            // A directory that somebody has added since the start is listed from now on, but not served.
+            return match self.slots_mut().entry(name.clone()).or_insert(Slot::Offline(None)) {
                 // The log may replay a creation that has already been applied.
-                Some(Slot::Open(subcluster)) if subcluster.has_values(updates) => {
+                Slot::Open(subcluster) if subcluster.has_values(updates) => {
                     let head = subcluster.snapshot().head;
                     Ok(Applied { unchanged: true, head, ..Applied::default() })
                 }
@@ -55,17 +56,9 @@ impl Store {
         Ok(Applied { head, ..Applied::default() })
     }
 
-    /// Whether a subcluster or a file already has this name. A directory that is not a repository is registered as an
-    /// unreadable subcluster, so that administrators notice it.
+    /// Whether a subcluster or a file already has this name.
     pub fn is_taken(&self, name: &SubclusterName) -> bool {
-        if self.path(name).symlink_metadata().is_err() {
-            return self.slots().contains_key(name);
-        }
-        if !self.slots().contains_key(name) {
-            let slot = self.open_slot(name);
-            self.slots_mut().insert(name.clone(), slot);
-        }
-        true
+        self.slots().contains_key(name) || self.path(name).symlink_metadata().is_ok()
     }
 }
 

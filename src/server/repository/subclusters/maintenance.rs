@@ -86,7 +86,7 @@ impl Store {
             move || {
                 loop {
                     let (name, is_quiet) = store.maintenance.next();
-                    if let Some(Ok(subcluster)) = store.get_if_open(name.as_str()) {
+                    if let Ok(subcluster) = store.get(name.as_str()) {
                         run_maintenance(&store, &subcluster, is_quiet, &spool_dir);
                     }
                 }

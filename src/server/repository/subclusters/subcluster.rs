@@ -5,6 +5,7 @@ use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::{fs, io};
 
 use arc_swap::ArcSwap;
 use ecconfigd_base::events;
@@ -20,7 +21,7 @@ use super::handles::{Handles, OldReaders};
 use super::maintenance::MaintenanceQueue;
 use crate::refs::revisions::Revisions;
 use crate::refs::snapshot::{RefValue, ref_on_disk};
-use crate::repair::{newest_intact, pack_indexes, startup_cleanup};
+use crate::repair::{pack_indexes, startup_cleanup};
 use crate::segments::Segments;
 use crate::updates::unsynced::UnsyncedFiles;
 use crate::updates::{intent_record, overrides};
@@ -46,8 +47,6 @@ pub struct Subcluster {
     suspected_corruption: Arc<SuspectedCorruption>,
     writer: Mutex<()>,
     pub(crate) unsynced_files: UnsyncedFiles,
-    /// Refs that were reset at startup because their objects were missing. Other members may still have the objects.
-    restored_refs: Mutex<Vec<String>>,
 }
 
 impl Subcluster {
@@ -72,7 +71,6 @@ impl Subcluster {
             is_held: AtomicBool::default(),
             revisions: RwLock::default(),
             writer: Mutex::default(),
-            restored_refs: Mutex::default(),
         };
         subcluster.start().map_err(|error| subcluster.unreadable(error))?;
         Ok(subcluster)
@@ -94,17 +92,11 @@ impl Subcluster {
         startup_cleanup::clean_up(&self.path)?;
         pack_indexes::rebuild_corrupt(self.name.as_str(), &self.path)?;
         self.read(|repository| intent_record::complete_interrupted(self, repository))?;
-        let restored_refs =
-            self.read(|repository| newest_intact::restore_dangling_refs(self, repository))?;
         // The subcluster is not shared yet, so its handle cannot be stale.
-        self.read(|repository| self.writer().publish_refs_on_disk(repository))?;
-        newest_intact::log_restored_refs(self, &restored_refs);
-        *self.restored_refs.lock() =
-            restored_refs.into_iter().map(|restored| restored.name).collect();
-        Ok(())
+        self.read(|repository| self.writer().publish_refs_on_disk(repository))
     }
 
-    /// Reloads all refs, which may have been updated manually.
+    /// Reloads all refs and packs. The refs must be those of the log, because nodes install what is published.
     ///
     /// # Errors
     /// [`Error::Unreadable`] if the repository cannot be read.
@@ -167,19 +159,13 @@ impl Subcluster {
         })
     }
 
-    /// Whether any of these refs was updated manually since it was loaded. Blocks.
-    pub fn is_changed_manually(&self, updates: &[RefUpdate]) -> Result<bool, Error> {
+    /// Whether `boot` still has its published value on disk. This is cheap, and notices a manual commit and a
+    /// directory that was removed or replaced. Blocks.
+    pub fn is_boot_on_disk(&self) -> bool {
         // Without the lock, a change that is written but not yet published would look like a manual one.
         let writer = self.writer();
-        let snapshot = self.snapshot();
-        writer.write_refs(|repository| {
-            for RefUpdate { name, .. } in updates {
-                if ref_on_disk(repository, name)? != snapshot.target_or_zero(name) {
-                    return Ok(true);
-                }
-            }
-            Ok(false)
-        })
+        let on_disk = writer.write_refs(|repository| ref_on_disk(repository, BOOT));
+        on_disk.is_ok_and(|on_disk| on_disk == self.snapshot().target_or_zero(BOOT))
     }
 
     /// The commit of a revision of the live configuration.
@@ -245,6 +231,13 @@ impl Subcluster {
         self.path.join("objects")
     }
 
+    /// The size of all packs and their indexes, in bytes. Blocks.
+    pub fn pack_bytes(&self) -> io::Result<u64> {
+        let files = fs::read_dir(self.objects().join("pack"))?;
+        // A repack may remove a file meanwhile.
+        Ok(files.filter_map(|file| Some(file.ok()?.metadata().ok()?.len())).sum())
+    }
+
     /// Acquires the write lock.
     pub(crate) fn writer(&self) -> SubclusterWriter<'_> {
         SubclusterWriter { subcluster: self, _lock: self.writer.lock() }
@@ -259,11 +252,6 @@ impl Subcluster {
             Some(_) => Err(Error::InConflict(self.name().clone())),
             None => Ok(()),
         }
-    }
-
-    /// Takes the list of refs that were reset at startup, for the repair that restores them.
-    pub(crate) fn take_restored_refs(&self) -> Vec<String> {
-        std::mem::take(&mut *self.restored_refs.lock())
     }
 }
 

@@ -65,7 +65,7 @@ impl SubclusterWriter<'_> {
         author: &Author,
         quarantine: Option<&Quarantine>,
     ) -> Result<(), Error> {
-        let transaction = self.lock_and_compare(repository, updates)?;
+        let transaction = write_refs::lock_and_compare(repository, updates)?;
 
         // The pack goes first, or git could read a ref whose objects are not there yet.
         if let Some(quarantine) = quarantine
@@ -103,23 +103,6 @@ impl SubclusterWriter<'_> {
         self.publish_updates(updates)
     }
 
-    /// Locks the refs and compares their values. If a ref was updated manually, this publishes its on-disk value,
-    /// because clients could otherwise never push to it.
-    fn lock_and_compare<'r>(
-        &self,
-        repository: &'r Repository,
-        updates: &[RefUpdate],
-    ) -> Result<Transaction<'r>, Error> {
-        let result = write_refs::lock_and_compare(repository, updates);
-        if let Err(Error::Stale { name }) = &result {
-            let published = self.snapshot().target_or_zero(name);
-            if ref_on_disk(repository, name)? != published {
-                self.publish_refs_on_disk(repository)?;
-            }
-        }
-        result
-    }
-
     fn write(
         &self,
         repository: &Repository,
@@ -141,10 +124,7 @@ impl SubclusterWriter<'_> {
         let result = commit_refs(repository, transaction, updates, author);
         if result.is_err() {
             drop(reserve);
-            if !self.roll_back(repository, updates, author) {
-                // Publish the on-disk values, or no client could ever update these refs.
-                self.publish_refs_on_disk(repository)?;
-            }
+            self.roll_back(repository, updates, author);
         }
 
         // Cleared after a failure too, or the next startup would complete a change that was reported as failed.
@@ -157,10 +137,9 @@ impl SubclusterWriter<'_> {
         result
     }
 
-    /// Rolls back a failed update, and returns whether all refs have their old values again. libgit2 writes the refs of
-    /// a transaction one by one and does not undo them on failure (`git_transaction_commit` in transaction.c).
-    fn roll_back(&self, repository: &Repository, updates: &[RefUpdate], author: &Author) -> bool {
-        let mut all_restored = true;
+    /// Rolls back a failed update. libgit2 writes the refs of a transaction one by one and does not undo them on
+    /// failure (`git_transaction_commit` in transaction.c).
+    fn roll_back(&self, repository: &Repository, updates: &[RefUpdate], author: &Author) {
         for undo in updates.iter().map(RefUpdate::reversed) {
             let was_written =
                 ref_on_disk(repository, &undo.name).is_ok_and(|current| current == undo.old);
@@ -173,18 +152,15 @@ impl SubclusterWriter<'_> {
             let undone = write_refs::lock_and_compare(repository, batch)
                 .and_then(|transaction| commit_refs(repository, transaction, batch, author));
             if let Err(error) = undone {
-                all_restored = false;
                 let name = self.name();
                 tracing::error!(
                     subcluster = %name,
-                    "cannot roll back {} in subcluster {name} after a failed update: {error}; reset it to \
-                     {} manually",
+                    "cannot roll back {} in subcluster {name} after a failed update: {error}; the next \
+                     repair resets it",
                     undo.name,
-                    undo.new,
                 );
             }
         }
-        all_restored
     }
 }
 

@@ -84,7 +84,7 @@ fn complete(
                 "completed a change to subcluster {name} that was interrupted when the server stopped",
             );
         }
-        // An administrator has since updated the ref, and that update takes precedence.
+        // The ref was moved manually. The replay of the log resets it.
         Err(Error::Stale { name: reference }) => tracing::warn!(
             subcluster = %name,
             account,

@@ -4,7 +4,6 @@ use std::fs;
 
 use ecconfigd_state::Overrides;
 
-use crate::objects::pack_list;
 use crate::{Applied, Author, Error, Quarantine, RefUpdate, Store};
 
 impl Store {
@@ -45,14 +44,13 @@ impl Store {
     }
 
     /// Marks as unsynced any files that `updates` may have written before a crash, because replay will find the updates
-    /// already applied and will not rewrite the files. The first call returns whether a power loss left a pack empty or
-    /// truncated, because replay does not rewrite the pack of an update that it finds applied. Blocks.
-    pub fn prepare_replay(&self, name: &str, updates: &[RefUpdate]) -> Result<bool, Error> {
+    /// already applied and will not rewrite the files. Blocks.
+    pub fn prepare_replay(&self, name: &str, updates: &[RefUpdate]) -> Result<(), Error> {
         let subcluster = self.get(name)?;
         let unsynced = &subcluster.unsynced_files;
         unsynced.record_refs(updates);
         if !unsynced.begin_replay() {
-            return Ok(false);
+            return Ok(());
         }
 
         // Which packs were synced before the crash is unknown, so all of them count as unsynced.
@@ -65,6 +63,6 @@ impl Store {
                 unsynced.record_pack(pack);
             }
         }
-        Ok(!pack_list::are_all_intact(&subcluster.objects())?)
+        Ok(())
     }
 }

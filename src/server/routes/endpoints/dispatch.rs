@@ -95,7 +95,7 @@ pub(crate) async fn respond(
             .await
         }
         RouteHandler::Repository(handle) => {
-            let repository = open(app, caller, url.subcluster, opened).await?;
+            let repository = open(app, url.subcluster, opened)?;
             let call = Call {
                 server,
                 app,
@@ -114,14 +114,14 @@ pub(crate) async fn respond(
             query.handle(app, caller, request).await
         }
         RouteHandler::File => {
-            let repository = open(app, caller, url.subcluster, opened).await?;
+            let repository = open(app, url.subcluster, opened)?;
             let UrlDetails::File(file) = &url.details else { return Err(Error::NoRoute) };
             let wanted =
                 FileRequest { file, uri: request.uri(), headers: request.headers(), caller };
             files::get(server, repository, wanted).await
         }
         RouteHandler::Advertisement => {
-            let repository = open(app, caller, url.subcluster, opened).await?;
+            let repository = open(app, url.subcluster, opened)?;
             let UrlDetails::Advertisement(service) = url.details else {
                 return Err(Error::NoRoute);
             };
@@ -182,9 +182,9 @@ async fn require_existing(
     opened: &mut Option<Arc<Subcluster>>,
 ) -> Result<(), Error> {
     if url.route.is_in_repository() {
-        open(app, caller, url.subcluster, opened).await?;
+        open(app, url.subcluster, opened)?;
     } else if matches!(url.route.kind, UrlKind::Proposal) && caller.node().is_some() {
-        let subcluster = app.subcluster(caller, url.subcluster.unwrap_or_default()).await?;
+        let subcluster = app.store.get(&url.subcluster.unwrap_or_default())?;
         if app.log.state().changes.named(subcluster.name().as_str(), &url.name).is_none() {
             return Err(no_proposal(&url.name).into());
         }
@@ -192,13 +192,12 @@ async fn require_existing(
     Ok(())
 }
 
-async fn open(
-    app: &Arc<App>,
-    caller: &Caller,
+fn open(
+    app: &App,
     name: Option<String>,
     opened: &mut Option<Arc<Subcluster>>,
 ) -> Result<Arc<Subcluster>, Error> {
-    let subcluster = app.subcluster(caller, name.unwrap_or_default()).await?;
+    let subcluster = app.store.get(&name.unwrap_or_default())?;
     *opened = Some(subcluster.clone());
     Ok(subcluster)
 }

@@ -22,14 +22,13 @@ pub(crate) fn ready(app: &App) -> Response<Body> {
     if let Some(impairment) = app.log.impairment() {
         match app.log.health().behind_since() {
             Some(since) => warnings.push(format!("{since} ({impairment})")),
-            None => return text(StatusCode::SERVICE_UNAVAILABLE, &impairment.to_string()),
+            None => {
+                let lines = [vec![impairment.to_string()], app.log.alerts()].concat();
+                return text(StatusCode::SERVICE_UNAVAILABLE, &lines.join("; "));
+            }
         }
     }
-    match app.store.count_unreadable().max(app.log.count_damaged()) {
-        0 => {}
-        1 => warnings.push("1 repository cannot be read".into()),
-        count => warnings.push(format!("{count} repositories cannot be read")),
-    }
+    warnings.extend(app.log.alerts());
     if matches!(app.settings().problem, Some(SettingsProblem::Invalid { .. })) {
         warnings.push(format!("{SETTINGS_FILE} is invalid"));
     }

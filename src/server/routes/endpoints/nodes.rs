@@ -166,7 +166,7 @@ impl<'a> RevisionCache<'a> {
 }
 
 fn read_commit(app: &App, name: &str, commit: Id) -> Option<CommitFacts> {
-    let subcluster = app.store.get_if_open(name)?.ok()?;
+    let subcluster = app.store.get(name).ok()?;
     let newest = subcluster.snapshot().head.filter(|head| head.commit == commit);
     let number = newest.map(|head| head.revision).or_else(|| subcluster.revision_of(commit))?;
     Some(CommitFacts {

@@ -106,17 +106,6 @@ fn of_command(state: &State, command: &Command) -> Option<AuditEvent> {
             subcluster,
             format!("deleted subcluster {subcluster}"),
         ),
-        Command::AdoptRepository { subcluster, refs, .. } => {
-            let what = format!("adopted a manual change to the repository of {subcluster}");
-            match refs.get(BOOT).filter(|boot| **boot != state.value_of(subcluster, BOOT)) {
-                Some(boot) => AuditEvent::in_subcluster(
-                    AuditAction::Commit,
-                    subcluster,
-                    format!("{what} (commit {boot})"),
-                ),
-                None => AuditEvent::in_subcluster(AuditAction::Push, subcluster, what),
-            }
-        }
         Command::ChangeAccount(change) => AuditEvent::new(AuditAction::Account, change.to_string()),
         Command::ChangeNodeKeys(change) => of_node(state, change),
         Command::ChangeJoinTokens(change) => of_join_token(change),

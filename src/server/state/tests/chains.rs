@@ -228,7 +228,7 @@ impl World {
             Step::Wait { removes_expired } => self.wait(removes_expired),
             Step::RecreateSubcluster => {
                 let subcluster = "west".to_owned();
-                self.send_as_root(Command::DeleteSubcluster { subcluster, is_retained: true });
+                self.send_as_root(Command::DeleteSubcluster { subcluster });
                 self.send_as_root(change_west(Operation::Create(RefTransaction::default())));
                 for item in &mut self.items {
                     item.has_ended |=
@@ -373,35 +373,39 @@ fn undeleting_keeps_what_a_new_subcluster_of_the_same_name_does_not_inherit() {
     for command in [
         Command::ChangeSecretKeys(key),
         Command::ChangeNodeKeys(NodeKeyChange::Register(registration("k", "mta1"))),
-        Command::DeleteSubcluster { subcluster: "west".into(), is_retained: true },
+        Command::DeleteSubcluster { subcluster: "west".into() },
     ] {
         send(&mut before, &Credential::Host, command, 0).unwrap();
     }
-    let create =
-        |origin| change_west(Operation::Create(RefTransaction { origin, ..Default::default() }));
-    let adopt = |refs| Command::AdoptRepository {
-        subcluster: "west".into(),
-        refs,
-        overrides: Overrides::default(),
+    let after = |command| apply_command(&before, 2, &command).0;
+    let create = |origin| {
+        after(change_west(Operation::Create(RefTransaction { origin, ..Default::default() })))
+    };
+    let adopt = |refs| {
+        let mut state = before.clone();
+        state.adopt_repository("west", &refs, Overrides::default(), 0);
+        state
     };
     let other_refs =
         Refs::from([("refs/heads/boot".into(), ecconfigd_git::protocol::Id::from_bytes([1; 20]))]);
-    for (command, is_same) in [
+    for (case, (state, is_same)) in [
         (create(Some(Origin::Undeleted)), true),
         (adopt(Refs::new()), true),
         (create(None), false),
         (create(Some(Origin::CopiedFrom("default".into()))), false),
         (adopt(other_refs), false),
-        (Command::Expire { now: NEVER - 1, audit_days: None }, false),
-    ] {
-        let state = apply_command(&before, 2, &command).0;
+        (after(Command::Expire { now: NEVER - 1, audit_days: None }), false),
+    ]
+    .into_iter()
+    .enumerate()
+    {
         for credential in
             [&token, &password(&state, "postmaster"), &Credential::NodeKey("k".into())]
         {
             let covers = state
                 .rights_of(credential, 0)
                 .is_some_and(|rights| rights.subclusters.covers("west"));
-            assert_eq!(covers, is_same, "{credential:?} after {command:?}");
+            assert_eq!(covers, is_same, "{credential:?} in case {case}");
         }
         assert_eq!(state.secret_keys.has("west", "age1"), is_same);
         assert!(state.rights_of(&token, 0).unwrap().administers("default"));

@@ -163,11 +163,7 @@ fn command() -> impl Strategy<Value = Command> {
     prop_oneof![
         16 => (vec(subcluster_change(), 1..3), one_of(HOSTS))
             .prop_map(|(changes, member)| Command::ChangeSubclusters { changes, member, changes_rules: false, options: None, transitions: Vec::new() }),
-        1 => one_of(SUBCLUSTERS).prop_map(|subcluster| Command::DeleteSubcluster { subcluster, is_retained: true }),
-        2 => (one_of(SUBCLUSTERS), id()).prop_map(|(subcluster, boot)| {
-            let refs = [(BOOT.into(), boot)].into();
-            Command::AdoptRepository { subcluster, refs, overrides: Overrides::default() }
-        }),
+        1 => one_of(SUBCLUSTERS).prop_map(|subcluster| Command::DeleteSubcluster { subcluster }),
         2 => account_change().prop_map(Command::ChangeAccount),
         4 => node_command(),
         3 => api_token_change().prop_map(Command::ChangeApiTokens),
@@ -232,7 +228,7 @@ proptest! {
     fn effects_reproduce_the_state(log in log()) {
         let mut state = State::default();
         let mut repositories = BTreeMap::<String, Refs>::new();
-        for (index, command) in log.iter().filter(|entry| !matches!(entry.1, Command::AdoptRepository { .. })) {
+        for (index, command) in &log {
             let effects;
             (state, _, effects) = apply_command(&state, *index, command);
             for effect in effects {

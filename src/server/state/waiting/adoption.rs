@@ -1,5 +1,5 @@
-//! Keeps the records true when branches change without a transition: root has edited a repository, a server has lost
-//! its log, or a subcluster is deleted. The affected changes stay visible, but nobody can commit them.
+//! Keeps the records true when branches change without a transition: `recover` has adopted a repository, or a
+//! subcluster is deleted. The affected changes stay visible, but nobody can commit them.
 
 use std::collections::BTreeSet;
 

@@ -55,6 +55,8 @@ pub struct Conditions {
     pub approvals: BTreeMap<String, Option<String>>,
     /// When a scheduled change is due, in Unix seconds.
     pub at: Option<i64>,
+    /// [`State::timeline`] when it was scheduled. In another one, its cancellation may have been lost.
+    pub timeline: u64,
     /// The scheduled changes that must be deployed first, at most one for each part.
     pub builds_on: Vec<Predecessor>,
 }

@@ -213,7 +213,7 @@ fn successor_learns_that_its_predecessor_was_committed() {
 }
 
 #[test]
-fn change_that_root_has_touched_has_no_proposer() {
+fn change_that_differs_in_an_adopted_repository_has_no_proposer() {
     let state = &mut site();
     push(state, &["west", "global"], 1, named("moved"));
     push(state, &["west"], 1, named("deleted"));
@@ -221,9 +221,7 @@ fn change_that_root_has_touched_has_no_proposer() {
     step(state, "moved", approval());
     let branches = [("moved", 2), ("added", 2), ("intact", 1)];
     let refs = branches.map(|(name, commit)| (format!("{PROPOSALS}{name}"), id(commit))).into();
-    let overrides = Overrides::default();
-    let adoption = Command::AdoptRepository { subcluster: "west".into(), refs, overrides };
-    send(state, &Credential::Server, adoption, TIME).unwrap();
+    state.adopt_repository("west", &refs, Overrides::default(), TIME);
     let changes = state.waiting_changes();
     let proposers = changes.iter().map(|change| (change.name.as_str(), change.proposed_by().len()));
     let expected = [("moved", 0), ("added", 0), ("intact", 1), ("moved", 0)];
@@ -235,7 +233,7 @@ fn change_that_root_has_touched_has_no_proposer() {
 fn half_in_global_cannot_be_committed_after_its_subcluster_is_deleted() {
     let state = &mut site();
     push(state, &["west", "global"], 1, named("a"));
-    let deletion = Command::DeleteSubcluster { subcluster: "west".into(), is_retained: true };
+    let deletion = Command::DeleteSubcluster { subcluster: "west".into() };
     send_as(state, "admin", deletion).unwrap();
     let [left] = state.waiting_changes()[..] else { panic!("{:?}", state.changes) };
     assert_eq!((left.subcluster(), &left.account), ("global", &None));

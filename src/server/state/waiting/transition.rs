@@ -132,6 +132,7 @@ fn apply_push(
         account: Some(account.clone()),
         conditions: Conditions {
             at: push.at,
+            timeline: parts.first().map_or(0, |part| state.timeline(&part.subcluster)),
             builds_on: push.builds_on.clone(),
             ..Conditions::default()
         },

@@ -1,11 +1,13 @@
 //! When rollouts start and stop. [`Site::run`] explains the scripts. A second commit to a file restores it.
 
-use ecconfigd_api::{NumberedCommit, Release, RolloutAction, RolloutPhase};
+use ecconfigd_api::{
+    Assignment, HandledAssignment, NumberedCommit, Release, RolloutAction, RolloutPhase,
+};
 use ecconfigd_momentum::GLOBAL;
 
 use super::Site;
 use super::site::commit_id;
-use crate::rollout::{CommandError, PlannerCommand, retried_subclusters};
+use crate::rollout::{CommandError, PlannerCommand, RolloutEvent, retried_subclusters};
 
 const WAVES: &str = r#"waves = ( "50%" )"#;
 
@@ -181,11 +183,82 @@ fn restore_stops_the_changes_that_are_not_in_a_direct_rollout() {
     ] {
         let mut site = Site::new(WAVES, 2);
         site.run(before);
+        let epoch = site.assignment("w0").epoch;
         site.epoch += 1;
         site.step();
         site.run(after);
-        assert_eq!(site.assignment("w0").epoch, site.epoch);
+        assert_ne!(site.assignment("w0").epoch, epoch);
     }
+}
+
+/// Runs `lost` and has the first node report its outcome, but leaves the planner with the state from before.
+fn lose(site: &mut Site, lost: &'static str) {
+    let states = site.states.clone();
+    site.run(lost);
+    site.report_west(0, "confirmed");
+    site.states = states;
+    site.events.clear();
+    site.step();
+}
+
+#[test]
+fn later_assignment_on_a_node_stops_all_pending_changes_in_a_new_epoch() {
+    for (before, lost, after) in [
+        ("commit a", "abort", "= stopped 11, retry, = running updates 21"),
+        ("commit a now", "abort", "= stopped 11"),
+        ("commit a now, 0 confirmed", "retry", "= complete 22"),
+    ] {
+        let mut site = Site::new(WAVES, 2);
+        site.run(before);
+        let epoch = site.assignment("w0").epoch;
+        lose(&mut site, lost);
+        assert_eq!(site.events[0], RolloutEvent::WentBack(site.west[0].clone()));
+        assert_eq!(site.assignment("w0").epoch, epoch + 1);
+        site.run(after);
+    }
+}
+
+#[test]
+fn lost_abort_or_pause_is_noticed_after_later_commits() {
+    for lost in ["abort", "pause"] {
+        let mut site = Site::new(WAVES, 2);
+        site.run("commit a");
+        let disk = site.states.clone();
+        site.run(lost);
+        let seen = site.assignment("w0");
+        site.states = disk;
+        site.wait(5);
+        site.run("commit b, commit c");
+        let Assignment { epoch, generation, retries, release, .. } = seen;
+        let seen =
+            HandledAssignment { epoch, generation, retries, release: release.id(), obstacle: None };
+        assert!(site.states["west"].is_older_than(&seen), "{lost}");
+    }
+}
+
+#[test]
+fn key_begins_only_one_epoch() {
+    let mut site = Site::new(WAVES, 2);
+    lose(&mut site, "retry");
+    let epoch = site.assignment("w0").epoch;
+    site.run("commit a");
+    lose(&mut site, "abort");
+    assert_eq!(site.assignment("w0").epoch, epoch);
+    site.run("= running updates 21");
+}
+
+#[test]
+fn second_revert_to_the_same_disk_is_noticed() {
+    let mut site = Site::new(WAVES, 2);
+    site.run("commit a");
+    let disk = site.states.clone();
+    lose(&mut site, "abort");
+    let epoch = site.assignment("w0").epoch;
+    site.report_west(0, "confirmed");
+    site.states = disk;
+    site.step();
+    assert_eq!(site.assignment("w0").epoch, epoch + 1);
+    site.run("= stopped 11");
 }
 
 #[test]

@@ -132,6 +132,7 @@ impl Site {
             has_heard_all_members: true,
             keys: &self.keys,
             requires_keys: true,
+            key_of: &|_, node| Some(format!("key of {node}")),
             log: &self.history,
         })
     }

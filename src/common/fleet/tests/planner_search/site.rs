@@ -108,6 +108,7 @@ impl Site {
         let reset_generation = |state: &RolloutState| {
             let mut stored = serde_json::to_value(state).unwrap();
             *stored.get_mut("generation").unwrap() = 0.into();
+            stored["earlier_generations"] = serde_json::json!([]);
             serde_json::from_value(stored).unwrap()
         };
         self.normalized.borrow_mut().entry(state).or_insert_with_key(reset_generation).clone()

@@ -245,6 +245,7 @@ impl World {
             has_heard_all_members: true,
             keys: &keys,
             requires_keys: true,
+            key_of: &|_, node| Some(node.to_owned()),
             log: &*self.history,
         })
     }

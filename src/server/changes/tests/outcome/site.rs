@@ -478,6 +478,7 @@ impl TestSite {
             zones: &Default::default(),
             now: self.now,
             epoch: 0,
+            key_of: &|_, _| None,
             states: &self.states,
             heads: &heads,
             settings: &active.settings,

@@ -274,6 +274,11 @@ fn of_members(visit: &Visit) -> Vec<Incident<'static>> {
         let heading = Heading { badge: "Unhealthy", name, what: &problem };
         incidents.push(simple(IncidentKind::Server, heading, hint, next));
     }
+    for alert in log.alerts() {
+        let hint = run("For details, run ", "journalctl -u ecconfigd") + " on that server.";
+        let heading = Heading { badge: "Data", name: log.members().own_name(), what: &alert };
+        incidents.push(simple(IncidentKind::Server, heading, hint, None));
+    }
     incidents
 }
 
@@ -327,7 +332,7 @@ fn of_settings_and_receivers(visit: &Visit) -> Vec<Incident<'static>> {
 pub(super) fn of_subclusters(visit: &Visit) -> Vec<Incident<'_>> {
     let mut incidents = Vec::new();
     for name in visit.app.store.names().iter().map(|name| name.as_str()) {
-        let Some(Ok(subcluster)) = visit.app.store.get_if_open(name) else {
+        let Ok(subcluster) = visit.app.store.get(name) else {
             let heading =
                 Heading { badge: "Unreadable", name, what: "Its repository cannot be read" };
             let hint = run("For details, run ", "journalctl -u ecconfigd") + ".";

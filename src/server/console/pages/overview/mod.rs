@@ -119,7 +119,7 @@ fn is_or_are(count: usize) -> &'static str {
 /// The name and newest revision of each readable subcluster.
 fn newest_revisions(visit: &Visit) -> Vec<(String, RevisionInfo)> {
     let newest = visit.app.store.names().into_iter().filter_map(|name| {
-        let subcluster = visit.app.store.get_if_open(name.as_str())?.ok()?;
+        let subcluster = visit.app.store.get(name.as_str()).ok()?;
         let info =
             visit.app.revision_info(&subcluster, subcluster.snapshot().head?.revision).ok()?;
         Some((name.to_string(), info))

@@ -11,13 +11,15 @@ use std::{env, fs};
 use ecconfigd_base::state_format::NEWEST_FORMAT;
 use ecconfigd_state::{Command, State, apply};
 
+use openraft::EntryPayload;
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest, VoteResponse};
+use openraft::vote::leader_id_adv::LeaderId;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::proposal::entry::{CommandResult, Proposal};
-use crate::raft::{MemberInfo, Types, Vote};
-use crate::state_machine::state::SnapshotManifest;
+use crate::raft::{LogId, MemberInfo, RaftEntry, Types, Vote};
+use crate::state_machine::state::{SnapshotManifest, record_entry};
 use crate::transport::wire::*;
 
 const ENTRIES: &str = include_str!("entries.jsonl");
@@ -43,7 +45,10 @@ fn rewritten<T: Serialize + DeserializeOwned>(json: &str) -> String {
 
 fn final_state() -> State {
     let log = (1..).zip(entries(ENTRIES));
-    log.fold(State::default(), |state, (index, entry)| {
+    log.fold(State::default(), |mut state, (index, entry)| {
+        let log_id = LogId::new(LeaderId { term: 1, node_id: 2 }, index);
+        let payload = EntryPayload::Normal(entry.clone());
+        record_entry(&mut state.history, &RaftEntry { log_id, payload });
         apply(&state, index, entry.time, &entry.request).0
     })
 }
@@ -53,7 +58,7 @@ fn entries_round_trip() {
     ENTRIES.lines().for_each(|line| assert_eq!(rewritten::<Proposal>(line), line));
     let kinds: HashSet<_> =
         entries(ENTRIES).iter().map(|entry| discriminant(&entry.request.command)).collect();
-    assert_eq!(kinds.len(), 16);
+    assert_eq!(kinds.len(), 15);
 }
 
 #[test]
@@ -113,7 +118,7 @@ fn rows_round_trip() {
         );
     }
     let tables: BTreeSet<_> = lines.lines().map(|line| line.split(' ').next()).collect();
-    assert_eq!(tables.len(), 22, "every table but `origin` has a row");
+    assert_eq!(tables.len(), 23, "every table but `origin` has a row");
     let rows_of = |table: &str| {
         let rows = lines.lines().filter_map(|line| line.strip_prefix(&format!("{table} ")));
         rows.filter_map(|row| row.split_once(' ')).map(|(k, v)| (k.into(), v.into())).collect()

@@ -67,7 +67,7 @@ fn snapshot_from_a_deposed_leader_is_rejected_before_fetching() {
     };
     let member = config.start("m0").unwrap();
     runtime.block_on(async {
-        bootstrap::initialize(&member).await.unwrap();
+        bootstrap::start_standalone(&member).await.unwrap();
         let mut builder = member.machine.clone().get_snapshot_builder().await;
         let Snapshot { meta, snapshot } = builder.build_snapshot().await.unwrap();
         // Since the snapshot was built, the log has advanced and the repository has been damaged.

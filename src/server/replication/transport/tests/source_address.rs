@@ -26,7 +26,7 @@ fn port_is_learned_from_a_later_request_on_the_same_connection() {
     let link = PeerLink::new(member.clone(), Addresses::new(port.clone()).into(), tls(root.path()));
     for advertised in [0, 2027] {
         port.store(advertised, Ordering::Relaxed);
-        server.runtime.block_on(link.call(STATUS, Vec::new(), Duration::from_secs(60))).unwrap();
+        server.runtime.block_on(link.call(STATUS, b"0".into(), Duration::from_secs(60))).unwrap();
     }
     assert_eq!(local.machine.peers.addresses.of(&member), [&member.address, "127.0.0.1:2027"]);
 }

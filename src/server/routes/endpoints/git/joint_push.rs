@@ -35,7 +35,7 @@ pub(crate) async fn post(call: Call<'_>, subcluster: Arc<Subcluster>) -> Handler
     // The route's action covers only the subcluster in the URL, and nodes have it too.
     caller.authorize(app, Action::Commit).await?;
     caller.authorize(app, Action::Push(GLOBAL)).await?;
-    let global = app.subcluster(caller, GLOBAL.to_owned()).await?;
+    let global = app.store.get(GLOBAL)?;
 
     let (head, body) = request.into_parts();
     let upload = Upload::receive(&head.headers, body, MAX_PUSH_BODY, app, caller).await?;

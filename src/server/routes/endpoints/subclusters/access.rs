@@ -26,7 +26,7 @@ pub(crate) async fn get(call: Call<'_>) -> HandlerResult {
     if account != caller.account().name {
         caller.authorize(app, Action::ReadAccounts).await?;
     }
-    app.subcluster(caller, name.clone()).await?;
+    app.store.get(&name)?;
 
     let shared = app.clone();
     let work = move || {

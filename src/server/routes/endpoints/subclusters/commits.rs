@@ -15,7 +15,7 @@ pub(crate) async fn post(call: Call<'_>) -> HandlerResult {
     // The route's action names no subcluster, and a caller may see `global` without being allowed to change it.
     caller.authorize(app, Action::Push(&name)).await?;
     let upload = json::receive(app, caller, request, MAX_COMMIT_BODY).await?;
-    let subcluster = app.subcluster(caller, name).await?;
+    let subcluster = app.store.get(&name)?;
 
     let work = move |administrator: &Administrator| {
         let request: CommitRequest = json::parse(&upload, MAX_COMMIT_BODY)?;

@@ -36,7 +36,7 @@ async fn inspect(call: Call<'_>, query: SiteQuery) -> HandlerResult {
     let global_revision = number("global_r")?;
     let request =
         InspectionRequest { query, node: parameter(url_query, "node")?, revision, global_revision };
-    app.subcluster(caller, name.clone()).await?;
+    app.store.get(&name)?;
     let shared = app.clone();
     let reports = app.nodes.recent().await;
     let work = move || -> Result<_, Error> {

@@ -1,11 +1,10 @@
 //! A subcluster's leader and followers, and the override that pins the leader.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use ecconfigd_api::{Followers, Impairment, Leader, OverrideRequest};
 use ecconfigd_control::subclusters::{self, Administrator};
-use ecconfigd_control::{App, Caller, Error};
+use ecconfigd_control::{App, Error};
 use ecconfigd_state::Operation;
 
 use crate::endpoints::{Call, HandlerResult};
@@ -13,12 +12,12 @@ use crate::request::json;
 
 /// `GET /subclusters/NAME/leader`
 pub(crate) async fn get(call: Call<'_>) -> HandlerResult {
-    let Call { app, caller, subcluster: name, .. } = call;
-    Ok(json::ok(&leader_of(app, caller, name).await?))
+    let Call { app, subcluster: name, .. } = call;
+    Ok(json::ok(&leader_of(app, name).await?))
 }
 
-async fn leader_of(app: &Arc<App>, caller: &Caller, name: String) -> Result<Leader, Error> {
-    let subcluster = app.subcluster(caller, name).await?;
+async fn leader_of(app: &App, name: String) -> Result<Leader, Error> {
+    let subcluster = app.store.get(&name)?;
     let pinned = subcluster.snapshot().overrides.master.clone();
     let pinned = pinned.and_then(|node| app.log.members().find(&node));
     let is_pinned = pinned.is_some();
@@ -34,8 +33,8 @@ async fn leader_of(app: &Arc<App>, caller: &Caller, name: String) -> Result<Lead
 
 /// `GET /subclusters/NAME/followers`
 pub(crate) async fn followers(call: Call<'_>) -> HandlerResult {
-    let Call { app, caller, subcluster: name, .. } = call;
-    let Leader { leader, .. } = leader_of(app, caller, name).await?;
+    let Call { app, subcluster: name, .. } = call;
+    let Leader { leader, .. } = leader_of(app, name).await?;
     let behind: BTreeMap<String, u64> =
         app.log.members().followers(&leader).await.into_iter().collect();
     let followers = behind.keys().cloned().collect();
@@ -56,5 +55,5 @@ async fn change_override(call: Call<'_>, change: fn(String) -> Operation) -> Han
     let OverrideRequest { node } = json::read(app, caller, request).await?;
     subclusters::override_leader(Administrator::check(app, caller)?, name.clone(), &node, change)
         .await?;
-    Ok(json::ok(&leader_of(app, caller, name).await?))
+    Ok(json::ok(&leader_of(app, name).await?))
 }

@@ -11,14 +11,14 @@ use crate::request::json;
 
 pub(crate) async fn get(call: Call<'_>) -> HandlerResult {
     let Call { app, caller, subcluster: name, .. } = call;
-    app.subcluster(caller, name.clone()).await?;
+    app.store.get(&name)?;
     Ok(json::ok(&status_for(app, caller, &name).await))
 }
 
 /// Executes a command, and responds with the new status.
 pub(crate) async fn control(call: Call<'_>) -> HandlerResult {
     let Call { app, caller, subcluster: name, request, .. } = call;
-    app.subcluster(caller, name.clone()).await?;
+    app.store.get(&name)?;
     let command = json::read(app, caller, request).await?;
     rollouts::execute(app, caller, &name, command).await?;
     Ok(json::ok(&status_for(app, caller, &name).await))
@@ -41,7 +41,7 @@ async fn status_for(app: &Arc<App>, caller: &Caller, name: &str) -> RolloutStatu
 /// Responds with the last finished rollouts.
 pub(crate) async fn history(call: Call<'_>) -> HandlerResult {
     let Call { app, caller, subcluster: name, .. } = call;
-    app.subcluster(caller, name.clone()).await?;
+    app.store.get(&name)?;
     let mut records = rollouts::history(app, &name);
     // A reason can quote the nodes of another subcluster.
     for record in records.iter_mut().filter(|record| record.outcome == RolloutOutcome::Stopped) {
@@ -56,9 +56,9 @@ pub(crate) async fn history(call: Call<'_>) -> HandlerResult {
 
 /// Responds with the time series of a rollout with gates, by default the latest one.
 pub(crate) async fn traffic(call: Call<'_>) -> HandlerResult {
-    let Call { app, caller, subcluster: name, request, .. } = call;
+    let Call { app, subcluster: name, request, .. } = call;
     let query = request.uri().query();
-    app.subcluster(caller, name.clone()).await?;
+    app.store.get(&name)?;
     let number = |key: &str| {
         let text = query::parameter(query, key).map_err(Error::Problem)?;
         let number = text.map(|text| text.parse::<u64>()).transpose();

@@ -16,7 +16,7 @@ pub(crate) async fn get(call: Call<'_>) -> HandlerResult {
             "the query must be one of revision=NUMBER, after=NUMBER and stop=ID".into(),
         )
     })?;
-    app.subcluster(caller, name.clone()).await?;
+    app.store.get(&name)?;
     // A revision is visible a moment before the record that names its other half.
     app.log.catch_up().await?;
     let worker = app.clone();

@@ -165,7 +165,6 @@ pub(super) fn status_list(
     names.dedup();
 
     let mut list = Vec::with_capacity(names.len());
-    let mut unreadable = Vec::new();
     // One read, so that no node gets half of a change to its subcluster and `global`.
     let adds_global = node.is_some() && !names.contains(&GLOBAL);
     let wanted = names.iter().copied().chain(adds_global.then_some(GLOBAL));
@@ -184,16 +183,10 @@ pub(super) fn status_list(
             Some(Err(error)) if is_named => return Err(error.into()),
             // The subcluster was deleted a moment ago.
             Some(Err(_)) => {}
-            None => {
-                list.push(unreadable_head(name));
-                unreadable.push(name.to_owned());
-            }
+            None => list.push(unreadable_head(name)),
         }
     }
 
-    if !unreadable.is_empty() {
-        app.reopen(unreadable);
-    }
     if let Some(node) = node {
         assign(app, &mut list, &readable, node);
     }

@@ -94,6 +94,9 @@ impl StatusQuery {
             Box::pin(rollouts::join(app, caller, own, &node.name)).await?;
         }
         if self.is_consistent && node.is_some() {
+            if let Some(report) = &report {
+                Box::pin(rollouts::await_new_epoch(app, caller, report)).await?;
+            }
             Box::pin(require_planned(app, &names)).await?;
         }
 
