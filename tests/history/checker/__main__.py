@@ -11,6 +11,7 @@ import traceback
 from pathlib import Path
 
 import check
+import disk_faults
 import liveness
 import plan
 import remote_sites
@@ -34,19 +35,22 @@ FINISH_TIMEOUT = 60
 
 def main():
     parser = argparse.ArgumentParser(prog="tests/history/run")
-    parser.add_argument("--members", type=int, choices=(3, 5), default=3)
+    parser.add_argument("--members", type=int, choices=(1, 3, 5), default=3)
     parser.add_argument("--seconds", type=int, default=180)
     parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(1 << 32))
     parser.add_argument("--round-trip", type=int, default=0)
     parser.add_argument("--loss", type=float, default=0)
     parser.add_argument("--pushers", type=int, default=0)
     parser.add_argument("--impaired-leader", action="store_true")
+    parser.add_argument("--disks", action="store_true")
     parser.add_argument("--whole-system", action="store_true")
     parser.add_argument("--upgrade-from", type=Path)
     parser.add_argument("--remote-sites", action="store_true")
     parser.add_argument("--binaries", type=Path, required=True)
     parser.add_argument("--output-dir", type=Path, required=True, help=argparse.SUPPRESS)
     args = parser.parse_args()
+    if args.members == (5 if args.disks else 1):
+        parser.error("--members must be 1 or 3 with --disks, and otherwise 3 or 5")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     command = _command(parser, args)
     print(command, flush=True)
@@ -54,6 +58,8 @@ def main():
     try:
         if args.whole_system:
             problems = whole_system.run(args)
+        elif args.disks:
+            problems = disk_faults.run(args)
         elif args.remote_sites:
             problems = remote_sites.run(args)
         else:

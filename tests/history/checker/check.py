@@ -53,9 +53,9 @@ def commits(history, histories):
     for push in history.of(PUSH):
         is_present = push.commit in histories[push.register]
         if push.outcome == OK and not is_present:
-            problems.append(f"LOST: {_describe(push)}")
+            problems.append(f"LOST: {describe(push)}")
         if push.outcome == REJECTED and is_present:
-            problems.append(f"rejected but committed: {_describe(push)}")
+            problems.append(f"rejected but committed: {describe(push)}")
     return problems
 
 
@@ -65,7 +65,7 @@ def reads(history, histories):
     for read in history.of(READ, OK):
         final = histories[read.register]
         if not 1 <= read.revision <= len(final) or final[read.revision - 1] != read.commit:
-            problems.append(f"a read returned a revision that was never committed: {_describe(read)}")
+            problems.append(f"a read returned a revision that was never committed: {describe(read)}")
     return problems
 
 
@@ -76,7 +76,7 @@ def contents(history, member, registers):
         for line in member.git(register, "log", "--format=%H %s", "boot").splitlines():
             commit, _, texts[commit] = line.partition(" ")
     served = [read for read in history.of(READ, OK) if read.text]
-    return [f"wrong bytes were served: {_describe(read)}" for read in served if read.text != texts.get(read.commit)]
+    return [f"wrong bytes were served: {describe(read)}" for read in served if read.text != texts.get(read.commit)]
 
 
 def monotonic(history):
@@ -86,7 +86,7 @@ def monotonic(history):
         key = read.connection, read.register
         before = newest.get(key)
         if before and read.revision < before.revision:
-            problems.append(f"a read returned an older revision: {_describe(read)} after {_describe(before)}")
+            problems.append(f"a read returned an older revision: {describe(read)} after {describe(before)}")
         newest[key] = read
     return problems
 
@@ -107,11 +107,11 @@ def linearizable(history, histories):
                 finished = ended.popleft()
                 newest = finished if newest is None or finished.revision > newest.revision else newest
             if newest and op.revision < newest.revision + (op.kind == PUSH):
-                problems.append(f"not linearizable: {_describe(op)} started after {_describe(newest)} had finished")
+                problems.append(f"not linearizable: {describe(op)} started after {describe(newest)} had finished")
     return problems
 
 
-def _describe(op):
+def describe(op):
     kind = f"{op.kind}{' consistent' * op.consistent}"
     return (f"{kind} of {op.register} at m{op.member} by client {op.client} on connection {op.connection}, "
             f"{op.start:.3f} to {op.end:.3f}: {op.outcome}, revision {op.revision}, {op.commit[:10]} {op.text}")

@@ -54,18 +54,20 @@ class Cluster:
 
     def commit_global(self, name, content):
         """Commits a file to global through the first member."""
-        url = f"https://admin:{self.password}@{hosts.client_address(0)}:{PORT}/config/global"
         clone = Path(tempfile.mkdtemp(dir=self.directory))
 
         def git(*args):
             options = ["-c", "http.sslVerify=false", "-c", "user.name=history", "-c", "user.email=history@localhost"]
             subprocess.run(["git", *options, *args], check=True, capture_output=True, stdin=subprocess.DEVNULL)
 
-        git("clone", "--quiet", "--branch", "boot", url, clone)
+        git("clone", "--quiet", "--branch", "boot", self.url(0, "global"), clone)
         (clone / name).write_text(content)
         git("-C", clone, "add", "--all")
         git("-C", clone, "commit", "--quiet", "-m", f"Change {name}")
         git("-C", clone, "push", "--quiet", "origin", "HEAD:boot")
+
+    def url(self, number, repository):
+        return f"https://admin:{self.password}@{hosts.client_address(number)}:{PORT}/config/{repository}"
 
     def request(self, number, method, path, timeout=20, body=None, headers=()):
         """Sends one request on a new connection."""
@@ -88,6 +90,8 @@ class Cluster:
 
     def wait_for_members(self, timeout=TIMEOUT):
         """Waits until every member sees all members and one leader, and all except the read replicas can vote."""
+        if len(self.members) == 1:
+            return
         end = time.monotonic() + timeout
         seen = {}
         while time.monotonic() < end:

@@ -99,12 +99,14 @@ class Member:
     def log_size(self):
         return self.log.stat().st_size
 
-    def first_warning(self, since):
-        """The first warning or error in the log after the offset `since`."""
+    def warnings(self, since):
+        """The warnings and errors after the offset `since`, which are what the default log level shows."""
         with open(self.log, "rb") as log:
             log.seek(since)
-            found = _WARNING.search(log.read().decode(errors="replace"))
-        return found[2] if found else "no warning was logged"
+            return [text for _, text in _WARNING.findall(log.read().decode(errors="replace"))]
+
+    def first_warning(self, since):
+        return next(iter(self.warnings(since)), "no warning was logged")
 
     def pack_refs(self):
         """Packs the refs, as `git gc` does."""
@@ -199,14 +201,38 @@ class Member:
     def back_up(self):
         shutil.copytree(self.state, self._backup, symlinks=True)
 
-    def erase(self):
-        for path in self.state.iterdir():
+    def erase(self, part=""):
+        for path in self.state.glob(part or "*"):
             shutil.rmtree(path) if path.is_dir() and not path.is_symlink() else path.unlink()
 
     def restore(self):
         self.erase()
         shutil.copytree(self._backup, self.state, symlinks=True, dirs_exist_ok=True)
         shutil.rmtree(self._backup)
+
+    def snapshot(self):
+        """Saves the disk of a running server at one instant, as a hypervisor does."""
+        self.pause()
+        os.waitid(os.P_PID, self.child.pid, os.WSTOPPED)
+        self.back_up()
+        self.resume()
+
+    def revert(self, part):
+        """Unlike after `restore`, the log keeps its inode, so the server cannot tell that it is old."""
+        log = self.state / "cluster/log"
+        for path in sorted((self.state / part).rglob("*"), reverse=True):
+            if path not in (log, log.parent):
+                path.rmdir() if path.is_dir() else path.unlink()
+        shutil.copytree(self._backup / part, self.state / part, symlinks=True, dirs_exist_ok=True)
+        shutil.rmtree(self._backup)
+
+    def command(self, *args, check=True):
+        """Runs an ecconfigd command as root on this host, and returns its exit status."""
+        result = subprocess.run([*hosts.at(self.number), self.binaries / "ecconfigd", "--root", self.root, *args],
+                                stdin=subprocess.DEVNULL, capture_output=True, text=True, env=_environment())
+        if check and result.returncode:
+            raise RuntimeError(f"{self.name}: ecconfigd {args[0]} exited with status {result.returncode}: {result.stderr}")
+        return result.returncode
 
     @property
     def _backup(self):

@@ -19,6 +19,7 @@ class Node:
         self.root = cluster.directory / self.name
         self.etc = self.root / "opt/msys/ecelerity/etc"
         self.file = self.etc / "conf" / pack.FILE
+        self.agent = None
 
     def bootstrap(self, subcluster):
         """Each node knows all members, and prefers a different one."""
@@ -51,7 +52,14 @@ class Node:
     def start(self):
         """Starts the agent. It ends with the test's PID namespace."""
         with open(self.root / "log", "a") as log:
-            self.spawn("watch", output=log)
+            self.agent = self.spawn("watch", output=log)
+
+    def replace_key(self):
+        """The agent would exit when its old key is revoked."""
+        self.agent.terminate()
+        self.agent.wait()
+        self.admin("register", "--replace")
+        self.start()
 
     def runs(self, value):
         """Whether this configuration is installed, and is the last one that the mail server loaded."""
