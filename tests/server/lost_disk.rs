@@ -177,7 +177,8 @@ fn reverted_server_does_not_resume_an_aborted_rollout() {
     node.warns("pull");
 
     let server = start_on(server, &old_disk);
-    node.warns("pull");
+    server.git().clone_of("default").push_file("b.conf", "before the next poll\n");
+    succeeds(node.run("pull --auto"));
     assert_eq!(node.read("a.conf"), "good\n");
     let status = server.curl("/subclusters/default/rollout").send().json();
     assert_eq!(status["state"], "stopped", "{status}");

@@ -62,7 +62,8 @@ impl RolloutState {
             self.earlier_generations.remove(0);
         }
         let milliseconds = now.offset_from(Timestamp::default()).unsigned_abs();
-        self.generation = milliseconds.max(self.generation + 1);
+        // The remainder keeps them apart even after a clock was ahead.
+        self.generation = milliseconds.max(self.generation + 1 + milliseconds % 1000);
     }
 
     /// Whether a node has had an assignment that this state has not issued.

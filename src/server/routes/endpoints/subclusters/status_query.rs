@@ -93,10 +93,13 @@ impl StatusQuery {
         {
             Box::pin(rollouts::join(app, caller, own, &node.name)).await?;
         }
+        // Without a leader there is no planner to wait for, and the node gets no assignment.
+        if let Some(report) = &report
+            && (self.is_consistent || require_leader(app, node.as_ref()).is_ok())
+        {
+            Box::pin(rollouts::await_new_epoch(app, caller, report)).await?;
+        }
         if self.is_consistent && node.is_some() {
-            if let Some(report) = &report {
-                Box::pin(rollouts::await_new_epoch(app, caller, report)).await?;
-            }
             Box::pin(require_planned(app, &names)).await?;
         }
 
