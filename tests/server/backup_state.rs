@@ -29,7 +29,8 @@ fn everything(server: &Server) -> Value {
     // A restore starts a new epoch, which the planner stores.
     for overrides in all["overrides"].as_object_mut().unwrap().values_mut() {
         if let Some(rollout) = overrides.get_mut("rollout").and_then(Value::as_object_mut) {
-            rollout.retain(|field, _| !["epoch", "serial", "generation"].contains(&field.as_str()));
+            let counters = ["epoch", "serial", "generation", "earlier_generations"];
+            rollout.retain(|field, _| !counters.contains(&field.as_str()));
         }
     }
     for path in ["/audit", "/subclusters/default", "/subclusters/global", "/subclusters/west"] {
