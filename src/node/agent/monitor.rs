@@ -93,6 +93,13 @@ pub fn check_health(context: Context<'_>) -> Option<Finding> {
     (!check.changes_nothing(&state) || memory.is_reverting()).then_some(Finding { check, memory })
 }
 
+/// Whether a trial was interrupted, and has left the mail server healthy.
+pub fn can_resume_trial(context: Context<'_>) -> bool {
+    let memory = monitored_state(context).and_then(|state| state.memory);
+    memory.is_some_and(|memory| memory.is_reverting())
+        && matches!(HealthCheck::without_probe(context), HealthCheck::Passed)
+}
+
 /// Runs the SMTP probe if the node is in a wave. Returns a finding if it fails.
 pub fn probe(context: Context<'_>) -> Option<Finding> {
     let state = AgentState::load(&context.host.working_copy_paths().ok()?.state);

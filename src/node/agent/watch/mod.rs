@@ -85,6 +85,12 @@ pub fn watch(context: Context<'_>, shutdown: Shutdown, new_host: NewHost<'_>) ->
         announcement: None,
         origin: None,
     };
+    // The checks know no server, so they would return to a snapshot from a release that may be good.
+    if monitor::can_resume_trial(context)
+        && let Err(error) = watch.pull()
+    {
+        watch.report_error_once(&error);
+    }
     start_checks(context, new_host, &watch.shutdown)?;
     periodic::spawn(context, new_host, "traffic", traffic::sample)?;
     let mut retry_delays = RetryDelays::default();
