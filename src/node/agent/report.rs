@@ -40,6 +40,31 @@ pub fn node_report(
     working_copy: &WorkingCopy,
     node: &str,
 ) -> Result<Option<RedactedReport>, Error> {
+    let report = build(context, working_copy, node)?;
+    Ok(report.map(|report| RedactedReport::new(report, || redactor(context))))
+}
+
+/// Reports a trial whose health check is failing. That may last for the `confirm` time, during which the servers would
+/// show the node as healthy on its previous release.
+pub(crate) fn report_failing_trial(context: Context<'_>) -> Result<(), Error> {
+    let working_copy = context.host.open_working_copy()?;
+    let Some(node) = own_name(context, &working_copy)? else { return Ok(()) };
+    // A trial counts as failed until it passes, in case the node crashes. That must not stop the rollout yet.
+    if let Some(mut report) =
+        build(context, &working_copy, &node)?.filter(|report| report.error.is_none())
+        && report.agent.health == NodeHealth::Healthy
+    {
+        report.agent.health = NodeHealth::Unknown;
+        context.host.try_report(&working_copy, RedactedReport::new(report, || redactor(context)));
+    }
+    Ok(())
+}
+
+fn build(
+    context: Context<'_>,
+    working_copy: &WorkingCopy,
+    node: &str,
+) -> Result<Option<NodeReport>, Error> {
     let paths = &working_copy.paths;
     let record = AgentState::load(&paths.state);
     let current = checked_out(working_copy)?;
@@ -96,7 +121,7 @@ pub fn node_report(
 
     let traffic = traffic::report(context, record.traffic_demand()).map(Box::new);
 
-    let report = NodeReport {
+    Ok(Some(NodeReport {
         node: node.to_owned(),
         subcluster: working_copy.own_checkout().subcluster.clone(),
         instance: paths.instance()?,
@@ -118,8 +143,7 @@ pub fn node_report(
         search_path,
         main_file,
         traffic,
-    };
-    Ok(Some(RedactedReport::new(report, || redactor(context))))
+    }))
 }
 
 /// Reports this node's status, if a server responds quickly.

@@ -24,6 +24,7 @@ use super::shell::{CommandFailure, ShellCommand, configured_command, has_succeed
 use super::traffic::around_reload;
 use crate::drift::record_installed_edits;
 use crate::probe::{follow_installed_listeners, verify_all};
+use crate::report::report_failing_trial;
 use crate::{AgentEvent, Context, Error};
 
 /// Overrides the health check command. Set in the process environment or the `environment` file.
@@ -252,6 +253,9 @@ impl<'a> MailServer<'a> {
                 ProbationVerdict::Wait { pause } => {
                     if !has_waited {
                         self.context.emit(AgentEvent::WaitingForHealth { time_limit });
+                        if let Err(error) = report_failing_trial(self.context) {
+                            tracing::debug!("cannot report the trial: {error}");
+                        }
                     }
                     has_waited = true;
                     sleep(pause);
