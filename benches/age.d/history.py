@@ -56,7 +56,7 @@ class Site:
 
     def age(self, rollouts):
         # Validation stores nothing, and would take most of the time.
-        self.configure(SETTINGS + "validation { errors = off warnings = off }\n")
+        self.configure(SETTINGS + "validation { errors = off warnings = off refuse_risks = () }\n")
         for number, files in enumerate(changes(rollouts), 1):
             if number % 10 == 0:
                 self.approve(self.commit(files, propose=True))

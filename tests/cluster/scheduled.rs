@@ -41,8 +41,8 @@ fn each_change_is_deployed_once_although_the_leader_is_killed() {
 
     machines.start(leader);
     machines.catch_up(leader);
-    let left = machines.curl(leader, "/subclusters/default/scheduled").send().json();
-    assert_eq!(left.as_array().unwrap().len(), 1, "{left}");
+    let left = machines.all[leader].running().scheduled();
+    assert_eq!(left.len(), 1, "{left:?}");
     assert_eq!(left[0]["schedule"]["cancelled"]["reason"], "requested by admin");
     for number in 0..CHANGES {
         assert_eq!(machines.read(leader, &format!("default/boot/{number}.txt")), "scheduled\n");

@@ -56,7 +56,7 @@ fn writer_of_one_subcluster_has_no_control_over_the_others() {
     };
     for reply in [
         curl("/subclusters/west/conflict").method("PUT"),
-        curl("/subclusters/west/copy").json("POST", json!({ "to": "east", "history": true })),
+        curl("/subclusters/west/copy").json("POST", json!({ "to": "east" })),
         curl("/nodes/MTA1/key").method("DELETE"),
         curl("/nodes/mta1").method("DELETE"),
         rollout("default", "promote"),

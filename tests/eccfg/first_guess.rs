@@ -110,7 +110,7 @@ fn undo_the_latest_or_an_earlier_revision() {
     for (lines, expected) in [
         (&["rollback --yes 3", "revert-revision --yes 4"][..], BEFORE.replace('a', "A")),
         (&["rollback --yes 2", "rollback --yes -r 2"], BEFORE.to_owned()),
-        (&["revert-revision --yes 3", "rollback --yes --only 3"], BEFORE.replace('g', "G")),
+        (&["revert-revision --yes 3", "undo --yes r3"], BEFORE.replace('g', "G")),
     ] {
         for line in lines {
             let site = Site::new();
@@ -123,10 +123,8 @@ fn undo_the_latest_or_an_earlier_revision() {
 #[test]
 fn missing_revision_argument_explains_how_to_find_one() {
     let site = Site::new();
-    for line in ["rollback", "revert-revision"] {
-        let printed = site.one.fails(2, line);
-        assert!(printed.contains("to list the revisions, run `eccfg log`"), "{printed}");
-    }
+    let printed = site.one.fails(2, "rollback");
+    assert!(printed.contains("to list the revisions, run `eccfg log`"), "{printed}");
 }
 
 #[test]
@@ -136,7 +134,7 @@ fn reverting_a_change_covers_its_part_in_global() {
     site.one.write("global/all.conf", "new\n");
     site.one.ok("commit --add-all -m Both");
     let printed = site.one.ok("revert-revision --yes HEAD");
-    assert!(printed.contains("Revisions of global to undo:\n    r2 | "), "{printed}");
+    assert!(printed.contains("    revision 2 of global by admin: Both\n"), "{printed}");
     assert!(!site.one.has("global/all.conf"));
 }
 

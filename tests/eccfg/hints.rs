@@ -91,13 +91,13 @@ fn failed_health_check_is_undone_on_all_nodes() {
     let expected = format!(
         "error: revision 3 failed its health check on this node\n  {CAUSE}\n\
          note: reverted to revision 2\n\
-         hint: to undo it on all nodes, run `eccfg revert-revision 3`\n\
+         hint: to undo it on all nodes, run `eccfg undo 3`\n\
          hint: to try it again, run `eccfg rollout retry --subcluster default`\n"
     );
     assert_eq!(String::from_utf8_lossy(&output.stderr), expected);
     assert_eq!(site.node.fails(9, "pull"), expected, "the stored failure reads the same");
     peer.remove();
-    site.assert_undo_helps(&expected, &["revert-revision 3"]);
+    site.assert_undo_helps(&expected, &["undo 3"]);
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn failed_check_is_undone_on_all_nodes() {
     site.default.push_file("a.conf", POISON);
     let output = site.node.fails(9, "pull");
     assert!(output.contains("note: this node stays on revision 2\n"), "{output}");
-    site.assert_undo_helps(&output, &["revert-revision 3"]);
+    site.assert_undo_helps(&output, &["undo 3"]);
 }
 
 #[test]
@@ -116,7 +116,7 @@ fn revision_that_fails_to_load_is_undone_on_all_nodes() {
     let mut pull = site.node.eccfg(&["pull"]);
     let output = text(&pull.env("ECCFG_RELOAD", site.detect_poison()).output().unwrap());
     assert!(output.contains("error: revision 3 failed to load on this node\n"), "{output}");
-    site.assert_undo_helps(&output, &["revert-revision 3"]);
+    site.assert_undo_helps(&output, &["undo 3"]);
 }
 
 #[test]
@@ -125,7 +125,7 @@ fn failed_revision_of_global_is_undone_in_global() {
     site.global.push_file("shared.conf", POISON);
     let output = site.node.fails(9, "pull");
     assert!(output.contains("error: global revision 3 failed"), "{output}");
-    site.assert_undo_helps(&output, &["revert-revision --global 3"]);
+    site.assert_undo_helps(&output, &["undo --global 3"]);
 }
 
 #[test]
@@ -159,7 +159,7 @@ fn release_that_changes_both_subclusters_is_undone_in_both() {
     site.global.push_file("shared.conf", POISON);
     let output = site.node.fails(9, "pull");
     assert!(output.contains("error: revision 3 with global revision 3 failed"), "{output}");
-    site.assert_undo_helps(&output, &["revert-revision 3", "revert-revision --global 3"]);
+    site.assert_undo_helps(&output, &["undo 3", "undo --global 3"]);
 }
 
 #[test]

@@ -335,12 +335,8 @@ fn node_can_write_only_its_own_files() {
     two.ok("put running --running-command 'echo two'");
     let stolen = fs::read_to_string(key(&one)).unwrap().replace("node mta1", "node mta2");
     fs::write(key(&one), stolen).unwrap();
-    // With a message, the node creates the commit itself.
-    for (code, message) in [(3, ""), (1, "-m Why")] {
-        let line = format!("put running --running-command 'echo false' {message}");
-        let denied = one.fails(code, &line);
-        assert!(denied.contains("node mta1 can only write to mta1/"), "{denied}");
-    }
+    let denied = one.fails(3, "put running --running-command 'echo false'");
+    assert!(denied.contains("node mta1 can only write to mta1/"), "{denied}");
     assert_eq!(server.bare("default", &["show", "running:mta2/running.conf"]), "two\n");
 }
 

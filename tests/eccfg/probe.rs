@@ -267,7 +267,7 @@ fn retry_on_a_new_node_and_undo_of_an_exposure_may_close_a_port() {
 
     assert!(site.update("250 550 SIZE", &variables).0);
     site.clone.push_file("b.conf", "");
-    assert_closes(&["revert-revision", "--yes", "4"]);
+    assert_closes(&["undo", "--yes", "4"]);
 
     // The line that has opened the port changes again before the undo.
     assert!(site.clone.git(&["pull"]).status.success());

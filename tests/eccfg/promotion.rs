@@ -34,7 +34,7 @@ fn assert_has(text: &str, parts: &[&str]) {
 }
 
 #[test]
-fn revision_is_compared_picked_once_and_resolved_by_hand() {
+fn revision_is_compared_and_picked_once() {
     let server = Server::start();
     let (staging, live) = site(&server);
     staging.commit_file("stg1/notes.txt", "own\n");
@@ -51,33 +51,26 @@ fn revision_is_compared_picked_once_and_resolved_by_hand() {
 
     assert_has(
         &live.fails(2, "cherry-pick staging"),
-        &["r3 | admin", "`eccfg cherry-pick staging:4`"],
+        &["`eccfg log --oneline --subcluster staging`"],
     );
-    assert_has(&live.fails(1, "cherry-pick staging:9"), &["its latest revision is 4"]);
+    assert_has(&live.fails(1, "cherry-pick staging:9"), &["has no revision 9"]);
     assert_has(&live.ok("cherry-pick -n staging:r4"), &["-a\n+A\n", &format!("M    {FILE}")]);
     assert_eq!(server.revision("default"), 3);
     assert_has(&live.ok("cherry-pick -y staging:4"), &["Committed revision 4."]);
     assert_eq!(live.read(FILE), "A\nb\nc\nd\nE\n");
     assert_has(&live.ok("log -n 1"), &["Cherry-picked-from: staging:4 ("]);
-    assert_has(&live.ok("cherry-pick staging:4"), &["already applied to default as revision 4"]);
+    assert_has(&live.ok("cherry-pick staging:4"), &["already applied to default"]);
 
     staging.commit_file(FILE, "A\nb\nc\nd\nother\n");
     let conflict = live.fails(1, "cherry-pick -y staging:5");
-    assert_has(&conflict, &[&format!("C    {FILE}"), "`eccfg cherry-pick --manual staging:5`"]);
+    assert_has(&conflict, &[&format!("conflict in {FILE}\n"), "changed by revision 3 of default"]);
     live.assert_clean();
-    let manual = live.fails(1, "cherry-pick --manual staging:5");
-    assert_has(&live.read(FILE), &["<<<<<<< local\nE\n", "other\n>>>>>>> upstream"]);
-    live.ok("resolve --theirs");
-    live.ok(manual.rsplit('`').nth(1).unwrap().strip_prefix("eccfg ").unwrap());
-    assert_has(
-        &live.ok("log --oneline -n 2"),
-        &["Cherry-picked-from: staging:5", "(from staging:4)"],
-    );
+    assert_has(&live.ok("log --oneline -n 1"), &["(from staging:4)"]);
 
     // The node's own working copy is not involved.
     assert_has(
         &staging.ok("cherry-pick -y staging:3 --subcluster default"),
-        &["Committed revision 6."],
+        &["Committed revision 5 of default."],
     );
     assert_has(&staging.ok("info"), &["/config/staging/boot\n"]);
     assert_eq!(server.curl("/config/default/boot/stg1/notes.txt").send().text(), "own\n");
@@ -96,7 +89,7 @@ fn secrets_are_encrypted_for_the_target_by_those_who_may_show_them() {
     commit_secret(&staging, "first\n");
 
     let denied = live.fails(3, "cherry-pick -y staging:3 -u netops -p secret");
-    assert_has(&denied, &["netops may not read secrets", "staging:3 changes secrets"]);
+    assert_has(&denied, &["netops may not read secrets"]);
     let denied = live.fails(3, "subcluster copy -y staging default -u netops -p secret");
     assert_has(&denied, &["netops may not read secrets"]);
     let preview = live.ok("cherry-pick -n staging:3");
@@ -113,7 +106,7 @@ fn secrets_are_encrypted_for_the_target_by_those_who_may_show_them() {
         format!("M    {KEY}.age\n")
     );
     assert_has(&live.ok("subcluster copy -n staging default"), &[&format!("M    {KEY}.age")]);
-    assert_has(&live.ok("subcluster copy staging default"), &["as revision 4"]);
+    assert_has(&live.ok("subcluster copy staging default"), &["Committed revision 4."]);
     assert_has(&live.ok("subcluster copy staging default"), &["already has the files"]);
     live.ok("pull");
     assert_eq!(live.read(KEY), "second\n");
@@ -133,18 +126,14 @@ fn secrets_are_encrypted_for_the_target_by_those_who_may_show_them() {
 }
 
 #[test]
-fn conflicting_secret_can_be_taken_by_hand() {
+fn conflicting_secret_is_not_replaced() {
     let server = Server::start();
     let (staging, live) = site(&server);
     commit_secret(&staging, "first\n");
     commit_secret(&staging, "second\n");
     commit_secret(&live, "own\n");
-    assert_has(&live.fails(1, "cherry-pick -y staging:4"), &[&format!("C    {KEY}.age")]);
-    live.fails(1, "cherry-pick --manual staging:4");
-    succeeds(live.run("resolve --theirs"));
-    succeeds(live.run("commit -m Resolve"));
-    succeeds(live.run("pull"));
-    assert_eq!(live.read(KEY), "second\n");
+    assert_has(&live.fails(1, "cherry-pick -y staging:4"), &[&format!("conflict in {KEY}.age")]);
+    assert_eq!(live.read(KEY), "own\n");
 }
 
 #[test]
@@ -162,21 +151,21 @@ fn promotion_is_previewed_validated_and_approved_like_any_commit() {
     let line = "subcluster copy staging default";
     let commit = |_: &str| staging.commit_file(FILE, "unseen\n");
     let (code, shown) = live.interact_while(line, &[("over it? (y/n) ", "y")], commit);
-    assert_has(&shown, &["+Max_Retries = 30", "staging has just received a new revision"]);
-    assert_eq!((code, server.revision("default")), (Some(1), 2));
+    assert_has(&shown, &["+Max_Retries = 30"]);
+    assert_eq!(code, Some(0), "{shown}");
+    assert_eq!(server.bare("default", &["show", &format!("boot:{FILE}")]), "a\nb\nc\nd\ne\n");
 
     staging.write(main, "{\n");
     succeeds(staging.run("commit -m Break --force-invalid test"));
     live.ok("cherry-pick -yq staging:4");
-    succeeds(live.run("cherry-pick -y staging:3"));
     live.fails(10, "cherry-pick -y staging:5");
 
-    succeeds(live.run("revert-revision -y 3"));
+    succeeds(live.run("undo -y 4"));
     let rules = "approval \"default\" { required = 1 }\n";
     server.git().clone_of("global").push_file("ecconfigd.conf", rules);
     for (machine, option) in [(&live, "-m One"), (&staging, "-m Two --subcluster default")] {
         let proposed = machine.fails(11, &format!("cherry-pick -y staging:4 {option}"));
-        assert_has(&proposed, &["Created proposal", "already picked from staging:4"]);
+        assert_has(&proposed, &["Created proposal"]);
     }
     assert_eq!(server.revision("default"), 5);
 }
@@ -189,7 +178,7 @@ fn joint_change_is_not_picked_without_its_half_in_global() {
     node.write("used.txt", "used\n");
     node.write("global/defined.txt", "defined\n");
     node.ok("commit --add-all -m Both");
-    node.ok("revert-revision --yes 2");
+    node.ok("undo --yes 2");
     let pick = "cherry-pick --yes --subcluster west default:2";
     assert!(node.fails(1, pick).contains("a half in global, which has been undone"));
     node.commit_file("global/defined.txt", "something else\n");
@@ -198,7 +187,7 @@ fn joint_change_is_not_picked_without_its_half_in_global() {
         serde_json::json!({ "expected_revision": 1, "message": "Pick", "cherry_pick": source });
     let response = server.curl("/subclusters/west/commits").json("POST", request).text();
     assert!(response.contains("which has been undone"), "{response}");
-    node.ok("revert-revision --yes --global HEAD");
-    node.ok("revert-revision --yes 3");
+    node.ok("undo --yes --global HEAD");
+    succeeds(node.run("undo --yes 3"));
     node.ok(pick);
 }

@@ -5,6 +5,7 @@ use std::process::{Command, Output, Stdio};
 use ecconfigd_base::time::{format_utc, unix_now};
 
 use crate::fixture::machine::Machine;
+use crate::fixture::page::KillOnDrop;
 use crate::fixture::{
     Clone, Options, Server, checked_json, eventually, scratch_dir, succeeds, text,
 };
@@ -106,7 +107,7 @@ impl Site {
         let mut printed = String::new();
         for line in self.runbook(start).lines() {
             let command = line.strip_prefix("eccfg ").unwrap();
-            if command.starts_with("revert-revision") {
+            if command.starts_with("undo") {
                 let (code, shown) =
                     self.nodes[1].interact(command, &[("Undo these changes? (y/n) ", "y")]);
                 assert_eq!(code, Some(0), "{shown}");
@@ -136,7 +137,7 @@ fn stop_of_own_and_global_changes_ends_with_a_retry_in_global() {
     global.push_file("shared.conf", "# stopped too\n");
     site.nodes[1].ok("rollout abort");
     let status = site.status();
-    assert!(status.contains("revert-revision --stop"), "{status}");
+    assert!(status.contains("run `eccfg undo`"), "{status}");
 
     global.write("shared.conf", "# fixed\n");
     global.commit("Fix");
@@ -182,7 +183,7 @@ fn change_to_both_repositories_passes_its_waves() {
     assert_eq!(site.status(), "Rollout of revision 3 is complete (3 of 3 nodes).\n");
     assert!(site.nodes[0].ok("rollout history").lines().nth(1).unwrap().ends_with("  complete"));
 
-    site.nodes[2].ok("revert-revision --yes 3");
+    site.nodes[2].ok("undo --yes 3");
     site.pull(0);
     assert!(
         site.files()[0] == "first" && !site.nodes[0].has("global/b.conf"),
@@ -196,7 +197,7 @@ fn stopped_change_holds_back_other_commits_until_it_is_reverted() {
     site.stop();
     let status = site.follow_runbook("### 1.");
     assert!(status.contains("stopped in wave 1 of 2.\n  mta1: reload failed"), "{status}");
-    assert!(status.contains("To revert it, run `eccfg revert-revision 3`."), "{status}");
+    assert!(status.contains("To undo it, run `eccfg undo 3`."), "{status}");
     assert!(site.follow_runbook("### 2.").contains("mta1"));
     site.nodes[2].write("b.conf", "other\n");
     let printed = site.nodes[2].fails(12, "commit --add-all --wait -m Other");
@@ -209,7 +210,7 @@ fn stopped_change_holds_back_other_commits_until_it_is_reverted() {
     site.pull(1);
     assert!(site.files()[..2] == ["first"; 2] && !site.nodes[1].has("b.conf"));
 
-    site.follow_runbook("**Revert**");
+    site.follow_runbook("**Undo**");
     assert!(site.files() == ["first"; 3] && site.nodes[0].has("b.conf"));
     assert!(site.nodes[1].fails(1, "rollout wait 3").contains("revision 3 of default was undone"));
     site.nodes[1].ok("rollout wait 4");
@@ -304,26 +305,20 @@ fn edits_on_the_stable_release_can_replace_the_stopped_change() {
     let node = &site.nodes[1];
     node.write("a.conf", "fixed\n");
     let printed = node.fails(1, "commit --yes -m Fix");
-    assert!(printed.contains("changes first, run `eccfg revert-revision 3`"), "{printed}");
+    assert!(printed.contains("changes first, run `eccfg undo 3`"), "{printed}");
 
-    assert_eq!(node.interact("commit --now -m Fix", &[]).0, Some(1));
-    let (code, shown) = node.interact("commit -m Fix", &[("in their place? (y/n) ", "y")]);
-    assert!(code == Some(0) && shown.contains("Committed revision 5."), "{shown}");
-    assert!(!shown.contains("also rolls out"), "{shown}");
-    assert!(
-        ["-bad", "+first", "-first", "+fixed"].iter().all(|line| shown.contains(line)),
-        "{shown}"
-    );
+    node.ok("undo --yes");
+    assert!(node.ok("commit -m Fix").contains("Committed revision 5."));
     node.assert_clean();
     succeeds(site.run_while_pulling("rollout wait"));
     assert_eq!(site.files(), ["fixed"; 3]);
 
-    node.ok("revert-revision --yes 5");
+    node.ok("undo --yes 5");
     assert_eq!(site.server.bare("default", &["show", "boot:a.conf"]), "first\n");
 }
 
 #[test]
-fn only_an_answer_on_a_terminal_retries_a_stop() {
+fn only_the_option_retry_retries_a_stop() {
     let site = Site::new("bake = 0");
     site.nodes[2].commit_file("a.conf", "second\n");
     site.nodes[1].ok("rollout abort");
@@ -335,9 +330,8 @@ fn only_an_answer_on_a_terminal_retries_a_stop() {
     assert!(output.status.code() == Some(12) && result["held_back"] == true, "{result}");
 
     node.write("c.txt", "1\n");
-    let replies = [("in their place? (y/n) ", "n"), ("roll out all of these? (y/n) ", "y")];
-    let (code, shown) = node.interact("commit --add-all -m Third", &replies);
-    assert!(code == Some(0) && shown.contains("r3 | admin | Change a.conf"), "{shown}");
+    let (code, shown) = node.interact("commit --add-all --retry -m Third", &[]);
+    assert!(code == Some(0) && shown.contains("also rolls out revision 3 of default"), "{shown}");
     succeeds(site.run_while_pulling("rollout wait"));
     assert_eq!(site.files(), ["second"; 3]);
 }
@@ -622,13 +616,11 @@ fn stop_whose_lines_a_job_keeps_changing_can_be_ended_as_the_error_says() {
     let node = &site.nodes[1];
     site.clone.push_file("a.conf", "second\n");
     site.clone.push_file("job.txt", "1\n");
-    let id = format!("{:.7}", site.server.bare("default", &["rev-parse", "boot"]));
     node.ok("rollout abort");
     site.clone.push_file("job.txt", "2\n");
-    let printed = node.fails(1, &format!("revert-revision --yes --stop {id}"));
-    let retry = "revert-revision --retry";
-    assert!(printed.contains("`eccfg rollback 2`") && printed.contains(retry), "{printed}");
-    node.ok(&format!("{retry} 3 --yes"));
+    let printed = node.fails(1, "undo --yes");
+    assert!(printed.contains("`eccfg rollback --subcluster default 2`"), "{printed}");
+    node.ok("undo --retry 3 --yes");
     let reverted = site.server.bare("default", &["rev-parse", "boot~3"]);
     assert!(!node.ok("changes").contains(&reverted[..7]));
     site.pull(0);
@@ -694,14 +686,14 @@ fn stop_does_not_refer_to_a_new_subcluster_with_the_same_name() {
     let (_server, node) = stop_in_deleted_subcluster();
     node.ok("subcluster create west");
     assert!(node.ok("changes").contains("stopped"));
-    assert!(node.ok("rollout").contains("revert-revision --global 3"));
+    assert!(node.ok("rollout").contains("undo --global 3"));
 }
 
 #[test]
 fn half_of_a_stopped_change_stays_stopped_while_its_subcluster_is_deleted() {
     let (_server, node) = stop_in_deleted_subcluster();
     assert!(node.ok("changes").contains("stopped"));
-    let revert = "revert-revision --global 3";
+    let revert = "undo --global 3";
     assert!(node.ok("rollout").contains(revert));
     node.ok(&format!("{revert} --yes"));
     node.ok("subcluster undelete west");
@@ -720,18 +712,130 @@ fn revert_ends_a_stop_although_one_half_was_undone_by_hand() {
     node.ok("commit --add-all -m Both");
     node.ok("rollout abort");
     server.git().clone_of("default").push_file("own.txt", "1\n2\n3\n4\nlater\n");
-    succeeds(node.run("revert-revision --yes 3"));
+    succeeds(node.run("undo --yes 3"));
     assert!(node.ok("rollout").contains("frozen"));
 }
 
+/// The lines of a command's output that follow its revision number, or the end of its preview.
+fn forecast_of(printed: &str) -> Vec<&str> {
+    let starts = [
+        "The change",
+        "Rollouts of",
+        "The rollout of",
+        "note: this also",
+        "note: it follows",
+        "hint: ",
+    ];
+    Vec::from_iter(
+        printed.lines().filter(|line| starts.iter().any(|start| line.starts_with(start))),
+    )
+}
+
 #[test]
-fn offer_to_replace_a_stop_of_global_lists_what_waits_in_the_subcluster() {
+fn dry_run_and_commit_give_the_same_forecast() {
     let site = Site::new("bake = 600");
-    site.server.git().clone_of("global").push_file("shared.txt", "bad\n");
     let node = &site.nodes[1];
+    for (step, (preparation, expected)) in [
+        ("rollout", "will roll out in waves"),
+        ("rollout", "this also rolls out revision 3"),
+        ("rollout pause", "is paused by admin"),
+        ("rollout abort", "The change is held back"),
+        ("undo --yes", "in waves"),
+        ("freeze Holidays", "are frozen"),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        assert!(node.run(preparation).status.success(), "{preparation}");
+        let command = format!("put /dev/null {step}.txt");
+        let preview = text(&node.run(&format!("{command} --dry-run")));
+        let real = text(&node.run(&command));
+        assert!(preview.contains(expected), "{preparation}: {preview}");
+        assert_eq!(forecast_of(&preview), forecast_of(&real), "{preparation}");
+    }
+    let scheduled = text(&node.run("put --at +60m /dev/null later.txt"));
+    assert!(scheduled.contains("for the freeze of default"), "{scheduled}");
+    assert!(site.status().contains("(Holidays)"), "{}", site.status());
+}
+
+#[test]
+fn undo_without_an_argument_never_brings_the_bad_change_back() {
+    let site = Site::new("bake = 0");
+    site.stop();
+    let node = &site.nodes[1];
+    node.ok("undo --yes");
+    assert!(node.fails(1, "undo --yes").contains("revision 4 of default, is an undo"));
+    assert_eq!(site.server.bare("default", &["show", "boot:a.conf"]), "first\n");
+}
+
+#[test]
+fn answers_about_a_node_are_about_what_it_has_loaded() {
+    let site = Site::without_waves();
+    let [author, held, behind] = &site.nodes[..] else { unreachable!() };
+    author.ok("nodes hold mta2 --reason Repairs");
+    author.write("default/common.conf", author.read("default/common.conf") + "Max_Retries = 77\n");
+    assert!(author.run("commit -m Retries").status.success());
+    site.pull(0);
+    assert!(author.ok("eval --node mta1 max_retries").contains("77"));
+    assert!(!text(&author.run("eval --node mta2 max_retries")).contains("77"));
+    assert!(text(&author.run("diff --effective mta1 mta2")).contains("77"));
+
+    assert!(held.warns("status").contains("this node is held"));
+    assert!(behind.warns("status").contains("this node is behind"));
+    assert_eq!(text(&author.run("status")), "");
+}
+
+#[test]
+fn failed_node_says_so_in_its_status() {
+    let site = Site::new("bake = 0");
+    site.stop();
+    assert!(site.nodes[0].warns("status").contains("this node's status is failed"));
+}
+
+#[test]
+fn undo_of_a_fix_does_not_send_the_stopped_change_to_all_nodes() {
+    let site = Site::new("bake = 0");
+    let node = &site.nodes[1];
+    site.clone.push_file("a.conf", "aborted\n");
     node.ok("rollout abort");
-    site.clone.push_file("queued.txt", "queued\n");
-    node.write("a.conf", "mine\n");
-    let (_, shown) = node.interact("commit -m Mine", &[("in their place? (y/n) ", "y")]);
-    assert!(shown.split_once("in their place?").unwrap().0.contains("queued.txt"), "{shown}");
+    site.clone.write("a.conf", "fixed\n");
+    site.clone.commit("Fix");
+    succeeds(site.clone.git(&["push", "-o", "retry"]));
+    succeeds(site.run_while_pulling("rollout wait"));
+    for command in ["rollback --dry-run 3", "undo --yes"] {
+        let printed = text(&node.run(command));
+        assert!(printed.contains("revision 3 of default, whose rollout was stopped"), "{printed}");
+        assert!(printed.contains("in waves"), "{printed}");
+    }
+    site.pull(2);
+    assert_eq!(site.files()[2], "fixed");
+}
+
+#[test]
+fn only_a_return_to_an_undone_change_follows_the_waves() {
+    let site = Site::new("bake = 0");
+    let node = &site.nodes[1];
+    site.clone.push_file("a.conf", "undone\n");
+    node.ok("undo --yes");
+    succeeds(site.clone.git(&["pull", "--quiet"]));
+    site.clone.push_file("b.conf", "other\n");
+    succeeds(site.run_while_pulling("rollout wait"));
+    for (command, is_in_waves) in [("rollback --dry-run 3", true), ("undo --dry-run", false)] {
+        let printed = text(&node.run(command));
+        assert_eq!(printed.contains("whose rollout was stopped"), is_in_waves, "{printed}");
+        assert_eq!(printed.contains("in waves"), is_in_waves, "{printed}");
+    }
+}
+
+#[test]
+fn node_reports_a_release_whose_health_check_is_failing() {
+    let site = Site::with_settings("nodes \"default\" { confirm = 5m }");
+    let [node, other, _] = &site.nodes[..] else { unreachable!() };
+    site.clone.push_file("a.conf", "sick\n");
+    let health = format!("! grep -q sick '{}'", node.conf.join("a.conf").display());
+    let _pull =
+        KillOnDrop(node.eccfg(&["pull", "--auto"]).env("ECCFG_HEALTH", health).spawn().unwrap());
+    let details = || text(&other.run("nodes mta1"));
+    eventually("the node reports", || details().contains("not checked with these files"));
+    assert!(!details().contains("healthy") && !site.status().contains("stopped"), "{}", details());
 }

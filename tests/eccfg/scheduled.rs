@@ -43,7 +43,7 @@ fn restart_later(mut server: Server, minutes: u64) -> Server {
 }
 
 fn list(server: &Server) -> Vec<Value> {
-    let listed = server.curl("/subclusters/default/scheduled").send().text();
+    let listed = serde_json::to_string(&server.scheduled()).unwrap();
     checked_json("eccfg proposals", &listed).as_array().unwrap().clone()
 }
 
@@ -105,7 +105,7 @@ fn due_changes_are_deployed_or_cancelled_with_a_reason() {
         node.ok(&format!("scheduled cancel {unwanted} --reason 'Not needed'"))
             .starts_with("Cancelled")
     );
-    assert!(node.ok("rollout").contains("is scheduled for"));
+    assert!(node.ok("changes").contains("scheduled for"));
     assert_eq!(node.ok("proposals"), "No proposals are awaiting approval.\n");
     assert_eq!(server.revision("default"), 1);
 
@@ -148,7 +148,8 @@ fn due_changes_are_deployed_or_cancelled_with_a_reason() {
     notified(&server, "was cancelled: scheduled change");
     let shown = server.curl(&format!("/subclusters/default/proposals/{missed}")).send().json();
     assert!(shown["patch"].as_str().unwrap().contains("+scheduled"));
-    node.ok(&format!("proposals restore {missed}"));
+    let node = Machine::of(&server);
+    node.ok(&format!("restore -r {missed}"));
     assert_eq!(node.read("missed.txt"), "scheduled\n");
 }
 
@@ -167,7 +168,7 @@ fn urgent_change_that_is_due_behind_another_is_reported() {
     wait_until_none_is_pending(&server);
     assert_eq!(server.revision("default"), 3);
     let notifications = server.curl("/console/notifications").send().text();
-    assert!(notifications.contains("waits behind earlier changes in default"), "{notifications}");
+    assert!(notifications.contains("has to wait for the freeze of default"), "{notifications}");
 }
 
 #[test]
@@ -184,7 +185,7 @@ fn change_that_is_due_behind_a_stop_is_reported() {
     wait_until_none_is_pending(&server);
     assert_eq!(server.curl("/subclusters/default/rollout").send().json()["state"], "stopped");
     let notifications = server.curl("/console/notifications").send().text();
-    assert!(notifications.contains("is held back in default"), "{notifications}");
+    assert!(notifications.contains("has to wait for the stop in default"), "{notifications}");
 }
 
 #[test]
@@ -221,7 +222,7 @@ fn follow_up_does_not_bring_back_what_was_pulled_and_then_reverted() {
     let open = name_in(&node.ok("commit --at +60m -m Open"));
     node.commit_file("relay.txt", "closed\n2\nbad\n");
     name_in(&node.ok(&format!("commit --after {open} --at +61m relay.txt")));
-    node.ok("revert-revision --yes 3");
+    node.ok("undo --yes 3");
 
     let server = restart_later(server, 61);
     wait_until_none_is_pending(&server);
@@ -238,7 +239,8 @@ fn pending_change_neither_vanishes_nor_returns_silently() {
     let backup = server.root.join("backup.tar");
     succeeds(server.ecconfigd(&["backup", backup.to_str().unwrap()], ""));
     let printed = node.fails(1, "subcluster delete --yes west");
-    node.ok(printed.split_once("run `eccfg ").expect(&printed).1.split('`').next().unwrap());
+    let hint = printed.split_once("run `eccfg ").expect(&printed).1.split('`').next().unwrap();
+    node.ok(&format!("{hint} --yes"));
     node.ok("subcluster delete --yes west");
 
     server.stop();
@@ -275,7 +277,7 @@ fn change_waits_for_its_time_and_needs_its_approvals_by_then() {
     // An undo can be scheduled too.
     node.write("free.txt", "new\n");
     node.ok(&commit(""));
-    name_in(&node.ok("revert-revision --yes --at +1h 3"));
+    name_in(&node.ok("undo --yes --at +1h 3"));
     assert_eq!(server.revision("default"), 3);
     let server = restart_later(server, 60);
     wait_until_none_is_pending(&server);
@@ -287,10 +289,10 @@ fn rename_blocks_the_scheduled_removal_of_a_file() {
     let server = Server::start();
     let node = Machine::of(&server);
     node.commit_file("relay.txt", "open\n");
-    let name = name_in(&node.ok("revert-revision --yes --at +60m 2"));
+    let name = name_in(&node.ok("undo --yes --at +60m 2"));
     node.ok("mv relay.txt renamed.txt");
     let warning = node.warns("commit --quiet -m Rename");
-    assert!(node.ok("rollout").contains("is blocked"));
+    assert!(node.ok("changes").contains("blocked"));
     assert!(warning.contains(&format!("blocks waiting change {name}")), "{warning}");
 
     let server = restart_later(server, 60);
@@ -317,4 +319,25 @@ fn follow_up_can_remove_a_file_that_the_earlier_change_adds() {
     assert!(node.fails(1, &format!("{close} typo.txt")).contains("typo.txt"));
     let name = name_in(&node.ok(&close));
     assert!(node.ok(&format!("changes {name}")).contains("\n-scheduled\n"));
+}
+
+#[test]
+fn change_keeps_its_id_after_it_is_committed() {
+    for settings in ["rollout { freeze = yes }", "# none"] {
+        let server = Server::start();
+        let node = Machine::of(&server);
+        node.write("due.txt", "due\n");
+        let name = name_in(&node.ok("commit --add-all --at +60m -m Due"));
+        server
+            .git()
+            .clone_of("global")
+            .push_file("ecconfigd.conf", format!("{settings}\nnodes {{ confirm = 1 }}\n"));
+        server.git().clone_of("default").push_file("other.txt", "other\n");
+        let server = restart_later(server, 61);
+        wait_until_none_is_pending(&server);
+        let target = server.curl(&format!("/subclusters/default/undo?id={name}")).send().json();
+        assert_eq!(target["undo"]["revision"], 3);
+        succeeds(Machine::of(&server).run(&format!("undo --yes {name}")));
+        assert_eq!(server.curl("/config/default/boot/due.txt").send().status, 404);
+    }
 }

@@ -80,7 +80,7 @@ fn commands_report_what_they_changed() {
     for (line, field, value) in [
         ("add", "files", json!([{ "path": "default/notes.txt", "status": "added" }])),
         ("commit -m Notes", "revision", json!(2)),
-        ("rollback --yes 1", "revisions", json!([{ "subcluster": "default", "revision": 3 }])),
+        ("undo --yes 2", "revisions", json!([{ "subcluster": "default", "revision": 3 }])),
         ("subcluster create --if-missing west", "error", Value::Null),
         ("subcluster conflict west", "error", Value::Null),
         ("subcluster resolve west", "error", Value::Null),

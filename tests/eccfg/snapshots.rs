@@ -168,7 +168,12 @@ fn common_errors() {
     transcript.run(&["delete default/untracked.conf", "revert default/untracked.conf"]);
     transcript
         .run(&["mv default/a.conf default/common.conf", "put /nonexistent/a.conf default/a.conf"]);
-    transcript.run(&["commit -m '' default/a.conf", "rollback --yes 2", "revert-revision --yes 2"]);
+    transcript.run(&[
+        "commit -m '' default/a.conf",
+        "undo --yes 2",
+        "rollback --yes 2",
+        "rollback --yes 4",
+    ]);
     server.git().clone_of("default").push_file("default/a.conf", "# theirs\n");
     transcript.run(&["commit -m Stale default/a.conf"]);
     insta::assert_snapshot!("file_errors", transcript.take());

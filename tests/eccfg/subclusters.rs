@@ -17,7 +17,7 @@ fn heads_are_fetched_in_one_request() {
     let heads = node.connect(&server).subclusters(&["default", "global"]).unwrap();
     let default = heads.iter().find(|head| head.name == "default").unwrap();
     assert_eq!((default.revision, default.commit), (Some(2), Some(tip(&server, "boot").into())));
-    assert_eq!((default.running, default.conflict, &default.error), (None, false, &None));
+    assert_eq!((default.conflict, &default.error), (false, &None));
     assert_eq!(heads.len(), 2);
     assert_eq!(server.log().matches("GET /subclusters from").count(), 1);
     let all = node.connect(&server).subclusters(&[]).unwrap();

@@ -1,5 +1,6 @@
 """Changes that administrators make in a browser, with JavaScript disabled."""
 
+import json
 from unittest import TestCase
 from urllib.parse import quote
 
@@ -32,21 +33,22 @@ class Changes(TestCase):
     def test_edit_is_validated_and_preserves_line_endings_and_concurrent_changes(self):
         self.server.commit("default", {"a.conf": "\r\n# a\r\n"})
         browser = self.browser.open(EDIT)
-        self.assertIn("no changes to commit", browser.fill(message="Why").press("Commit").text)
+        self.assertIn("Nothing to commit", browser.fill(message="Why").press("Preview").text)
         browser.fill(content="# a\nDomain x {\n").press("Preview")
         self.assertRegex(browser.text, r"2\s+Domain x \{\s+error: unclosed `\{` in stanza Domain x")
         self.assertEqual([mark.text for mark in browser.all(".gutter .bad")], ["2"])
-        self.assertIn("rejected: a.conf, line 2", browser.press("Commit").text)
+        self.assertEqual(browser.all("[value=commit]"), [])
         self.server.commit("default", {"b.conf": "# b\n"})
         self.assertIn("# ä", browser.fill(content="# ä\n").press("Preview").all("ins code")[0].text)
         self.assertEqual(self.file(), "\r\n# a\r\n")
-        self.assertIn("Revision 4 of default", browser.press("Commit").text)
+        self.assertIn("Nothing was committed yet", browser.fill(content="# unseen\n").press("Commit").text)
+        self.assertIn("Revision 4 of default", browser.fill(content="# ä\n").press("Preview").press("Commit").text)
         self.assertEqual([self.file(), self.file("b.conf")], ["# ä\r\n", "# b\n"])
 
-        browser.open(EDIT).fill(content="# mine\n", message="Mine")
+        browser.open(EDIT).fill(content="# mine\n", message="Mine").press("Preview")
         self.server.commit("default", {"a.conf": "# theirs\n"})
-        for _ in range(2):
-            self.assertRegex(browser.press("Commit").text, "(?s)has changed since you opened it.*theirs.*mine")
+        for button in ["Commit", "Preview"]:
+            self.assertRegex(browser.press(button).text, "(?s)has changed since you opened it.*theirs.*mine")
         self.assertEqual(self.file(), "# theirs\n")
 
     def test_edit_shows_the_problems_that_it_causes_in_other_files(self):
@@ -62,7 +64,7 @@ class Changes(TestCase):
             response = self.server.request(f"/console/{page}s=default&path=a.conf")
             self.assertEqual((response.status, "hidden-word" in response.text), (200, False), page)
         browser = self.browser.open(EDIT).fill(content='Gateway = "<masked-1>"\n', message="Why")
-        self.assertIn("would be visible", browser.press("Commit").text)
+        self.assertIn("would be visible", browser.press("Preview").text)
         browser.fill(content='# a\nsmpp_smsc_password = "<masked-1>"\n')
         for button in ["Preview", "Commit"]:
             self.assertNotIn("hidden-word", browser.press(button).page_source)
@@ -84,7 +86,7 @@ class Changes(TestCase):
         self.server.commit("default", {"a.conf": "# a\n"})
         browser = self.browser.open("/console/files").press("default").press("New file")
         for name, error in [("a.conf", "already exists"), ("../b", "rejected"), ("k.age", "secrets cannot be changed")]:
-            self.assertIn(error, browser.fill(name=name, content="# new\n", message="New").press("Commit").text)
+            self.assertIn(error, browser.fill(name=name, content="# new\n", message="New").press("Preview").text)
             self.assertEqual(browser.all("textarea")[0].get_property("value"), "# new\n")
         self.assertIn("# new", browser.fill(name="x/b.conf").press("Preview").all("ins")[0].text)
         self.assertIsNone(self.file("x/b.conf"))
@@ -102,9 +104,9 @@ class Changes(TestCase):
         self.server.commit("default", {"a.conf": "# a\n"})
         self.server.configure("approval { }")
         browser = self.browser.open(EDIT).fill(content="# b", message="B")
-        self.assertIn("/console/proposal?", browser.press("Commit").current_url)
+        self.assertIn("/console/proposal?", browser.press("Preview").press("Propose for approval").current_url)
         revert = "/console/revert?s=default&r=2"
-        self.assertIn("Revert revision 2", browser.open(revert).press("Propose for approval").text)
+        self.assertIn("Undo revision 2", browser.open(revert).press("Propose for approval").text)
         self.assertIn("/console/proposal?", browser.current_url)
         self.assertIn("This change is awaiting approval", browser.open(revert).text)
         self.assertEqual(self.file(), "# a\n")
@@ -120,16 +122,16 @@ class Changes(TestCase):
         self.assertIn("Revision 5 of default", browser.press("Roll back to r2").text)
         self.assertEqual([self.file(incident.FILE), self.file("unseen")], [incident.GOOD, None])
 
-    def test_revert_keeps_later_revisions_and_explains_conflicts(self):
+    def test_undo_keeps_later_revisions_and_explains_conflicts(self):
         for text in ["# 1\n\n\n# a\n", "# 2\n\n\n# a\n", "# 2\n\n\n# b\n"]:
             self.server.commit("default", {"a.conf": text})
         browser = self.browser.open("/console/revert?s=default&r=2")
-        self.assertRegex(browser.text, "(?s)1 file cannot be merged.*Roll back to r1.*a.conf")
+        self.assertRegex(browser.text, "(?s)edited the same lines.*conflict in a.conf.*changed by revision 4")
         self.assertEqual(browser.all("main form"), [])
-        browser.open("/console/history").press("default r3").press("Revert r3")
+        browser.open("/console/history").press("default r3").press("Undo r3")
         self.server.commit("default", {"unseen": "a"})
-        self.assertIn("has just been committed", browser.press("Revert r3").text)
-        self.assertRegex(browser.press("Revert r3").text, "(?s)Revision 6 of default.*Revert revision 3")
+        self.assertIn("has just been committed", browser.press("Undo r3").text)
+        self.assertRegex(browser.press("Undo r3").text, "(?s)Revision 6 of default.*Undo revision 3")
         self.assertEqual([self.file(), self.file("unseen")], ["# 1\n\n\n# b\n", "a"])
         self.assertIn("Nothing to commit", browser.open("/console/revert?s=default&r=3").text)
 
@@ -138,12 +140,12 @@ class Changes(TestCase):
         self.server.commit("default", {"a.conf": "# 1\n"}, "First\n\nThe reason")
         self.server.commit("default", {"a.conf": "# 2\n"}, "Second")
         pick = "/console/cherry-pick?s=default&to=west&r="
-        self.assertIn("1 file cannot be merged", self.browser.open(f"{pick}3").text)
+        self.assertIn("conflict in a.conf", self.browser.open(f"{pick}3").text)
         browser = self.browser.open("/console/revision?s=default&r=2").press("Cherry-pick").press("Preview")
         self.server.commit("west", {"unseen": "a"})
         self.assertIn("has just been committed", browser.press("Cherry-pick to west").text)
         self.assertRegex(browser.press("Cherry-pick to west").text, r"(?s)The reason.*Cherry-picked from\s+default r2")
-        self.assertIn("Nothing to cherry-pick", browser.open(f"{pick}2").text)
+        self.assertIn("Nothing to commit", browser.open(f"{pick}2").text)
         browser.open(f"{pick}3").fill(message="Mine").press("Cherry-pick to west")
         self.assertRegex(browser.text, r"(?s)Revision 4 of west.*Mine.*Cherry-picked from\s+default r3")
         self.assertEqual(self.file(subcluster="west"), "# 2\n")
@@ -166,23 +168,23 @@ class Changes(TestCase):
 
         before = traces()
         browser = self.browser.open("/console/cherry-pick?s=default&r=2&to=west")
-        self.assertIn("will be encrypted for west: k", browser.text)
+        self.assertIn("changed secrets, which were not compared: k.age", browser.text)
         self.assertEqual((traces(), before[0]), (before, False))
         self.assertIn("Revision 2 of west", browser.press("Cherry-pick to west").text)
         self.assertEqual([now != then for now, then in zip(traces(), before)], [True, True])
         self.eccfg("bootstrap", "--node-name", "mta2", "--clustername", "west", *self.server.trust(), node="mta2")
         self.assertIn("first-word", self.eccfg("secret", "show", "k", node="mta2"))
-        browser.open("/console/revert?s=default&r=3").press("Revert r3")
+        browser.open("/console/revert?s=default&r=3").press("Undo r3")
         self.eccfg("pull")
         self.assertIn("first-word", self.eccfg("secret", "show", "k"))
 
     def test_history_lists_every_revision_once(self):
-        browser = self.browser.open("/console/create?s=default")
-        token = browser.all("[name=token]")[0].get_property("value")
-        cookie = "; ".join(f"{it['name']}={it['value']}" for it in browser.get_cookies())
+        browser = self.browser
         for number in range(52):
-            form = {"token": token, "s": "default", "name": f"{number % 2}/{number}", "message": "Add", "do": "commit"}
-            self.assertEqual(self.server.request("/console/create", None, form, Cookie=cookie).status, 303)
+            change = {"action": "write", "path": f"{number % 2}/{number}", "content": ""}
+            body = json.dumps({"expected_revision": number + 1, "message": "Add", "changes": [change]})
+            response = self.server.request("/subclusters/default/commits", body=body, Content_Type="application/json")
+            self.assertEqual(response.status, 201)
 
         def revisions(query):
             found = []
@@ -218,7 +220,7 @@ class Changes(TestCase):
 
         browser = self.browser.press("Log out").log_in("postmaster")
         for page in ["revision?", "files?", "files?path=a.conf&"]:
-            self.assertNotRegex(browser.open(f"/console/{page}s=default").text, "Revert|Cherry|Edit|Rename|Delete")
+            self.assertNotRegex(browser.open(f"/console/{page}s=default").text, "Undo|Cherry|Edit|Rename|Delete")
             # A diff has these words too, as a label.
             self.assertNotIn("New file", " ".join(control.text for control in browser.all("a, button")), page)
         cookie = "; ".join(f"{it['name']}={it['value']}" for it in browser.get_cookies())

@@ -29,7 +29,7 @@ class Nodes(TestCase):
         self.assertEqual(len(browser.all("tbody tr")), 1)
         text = browser.press("mta1").text
         for part in ["$ ec_console config reload", "unknown gateway", "default r3 Use the new gateway", "hostmaster",
-                     "rejected", "Revert r3"]:
+                     "rejected", "Undo r3"]:
             self.assertIn(part, text)
         files = self.server.get("/subclusters/default/files?node=mta1&r=2")
         paths = re.findall(r"'path': '(.+?)'", str(files))

@@ -48,9 +48,9 @@ class Overview(TestCase):
     def setUp(self):
         self.server = Server(self.addCleanup)
 
-    def test_failure_needs_no_click_and_its_revert_needs_two(self):
+    def test_failure_needs_no_click_and_its_undo_needs_two(self):
         incident.set_up(self.server)
-        self.assertNotIn("Revert r3", self.server.request("/", "postmaster").text)
+        self.assertNotIn("Undo r3", self.server.request("/", "postmaster").text)
         browser = Browser(self.addCleanup, self.server, scripts=False).log_in("admin")
         self.assertEqual(browser.all("h1")[0].text, "1 rollout has stopped")
         self.assertEqual([count.text for count in browser.all(".to-rollouts .count")], ["1"])
@@ -59,9 +59,9 @@ class Overview(TestCase):
             self.assertIn(text, stopped)
         self.assertIn("mta2", drift)
 
-        browser.press("Revert r3")
+        browser.press("Undo r3")
         self.assertEqual(self.server.get("/subclusters/default/rollout")["state"], "stopped")
-        browser.press("Revert r3")
+        browser.press("Undo r3")
         self.assertEqual(self.server.request(f"/config/default/boot/{incident.FILE}").text, incident.GOOD)
         until("the stop has ended", lambda: "has stopped" not in browser.open("/").text)
         self.assertEqual(browser.all(".to-rollouts .count"), [])
@@ -85,7 +85,7 @@ class Overview(TestCase):
             self.assertEqual(html.count("card toned"), 1)
         self.assertIn('title="1 stopped"', html)
         browser = Browser(self.addCleanup, server, scripts=False).log_in("admin")
-        browser.press("Revert the stopped changes").press("Revert")
+        browser.press("Undo the stopped changes").press("Undo")
         self.assertEqual(server.request("/config/global/boot/a.txt").status, 404)
         until("the stop has ended", lambda: "has stopped" not in server.request("/").text)
 

@@ -45,7 +45,7 @@ PAGES = {
 ADMIN_PAGES = {
     "promote?s=eu": "to all nodes?",
     "proposal?s=staging&name={proposal}&confirm=discard": "Reject this proposal?",
-    "revert?s=default&r=4": "Revert r4",
+    "revert?s=default&r=4": "Undo r4",
     "rollback?s=default&r=2": "This undoes 2 revisions",
     "cherry-pick?s=default&r=3&to=staging": "Target subcluster",
     f"edit?{FILE}": "Preview",

@@ -102,7 +102,7 @@ class Review(TestCase):
         self.assertIn("You have approved", browser.open(page).press("Approve").text)
         self.assertRegex(browser.open("/console/changes").text, r"Scheduled\s+in 5 h")
         self.assertIn("will not be deployed: ", browser.press("Cancel").press("Cancel change").text)
-        self.assertIn("cancelled", self.server.get("/subclusters/default/scheduled")[0]["schedule"])
+        self.assertIn("cancelled", self.server.get("/changes")["changes"][0]["proposal"]["schedule"])
         self.assertIn("Cancelled", browser.open("/console/changes").text)
         self.assertEqual(self.file(), BASE)
 

@@ -35,7 +35,7 @@ class Rollouts(TestCase):
         for text in ["Use the new gateway", "1 node failed in wave 1", "mta1: revision 3", "unknown gateway",
                      "by hostmaster", "known to include: default/relay.conf", "Wave 1 started"]:
             self.assertIn(text, browser.text)
-        self.assertEqual(self.buttons(browser), ["Revert r3", "Retry rollout"])
+        self.assertEqual(self.buttons(browser), ["Undo r3", "Retry rollout"])
         for button, state, text in [("Retry", "running", "Waiting for mta1"), ("Pause", "paused", "1 · canary"),
                                     ("Resume", "running", "Paused by admin"), ("Abort", "stopped", "Aborted by admin"),
                                     ("Retry", "running", "Wave 1 of 3")]:

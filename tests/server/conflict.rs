@@ -227,8 +227,7 @@ fn subcluster_in_conflict_cannot_be_a_copy_source_or_destination() {
     for (from, to, history) in
         [("default", "east", true), ("default", "west", false), ("west", "default", false)]
     {
-        let body = json!({"to": to, "history": history});
-        let reply = server.curl(&format!("/subclusters/{from}/copy")).json("POST", body);
+        let reply = server.copy(from, to, history);
         assert_eq!(
             (reply.status, reply.text()),
             (409, format!("{MESSAGE}\n{HINT}\n")),

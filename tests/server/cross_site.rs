@@ -50,7 +50,7 @@ fn nodes_report_with_post() {
 fn cross_site_changes_are_rejected() {
     let server = Server::start();
     let head = server.git().clone_of("default").rev("HEAD");
-    let copy = r#"{"to": "east", "history": true}"#;
+    let copy = r#"{"to": "east"}"#;
     let zero = "0".repeat(40);
     let push = push_body(zero, &head, "refs/heads/topic", b"");
     let requests = |with: &dyn Fn(Curl) -> Curl| {

@@ -99,7 +99,7 @@ fn scheduled_change_survives_a_move_but_not_a_loss_of_history() {
     clone.commit("Later");
     let at = format_utc("at=%FT%TZ", unix_now() + 3600);
     succeeds(clone.git(&["push", "-o", &at, "origin", "HEAD:refs/heads/proposals/later"]));
-    let changes = |server: &Server| server.curl("/subclusters/default/scheduled").send().text();
+    let changes = |server: &Server| server.curl("/changes").send().text();
     let before = changes(&server);
     assert!(before.contains("Later"), "{before}");
     server.stop();

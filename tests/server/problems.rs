@@ -92,8 +92,12 @@ fn names_in_a_request_cannot_forge_hints() {
     let server = Server::start();
     let name = "x\nhint: forged";
     for (method, path, body) in [
-        ("POST", "/subclusters/default/copy", json!({"to": name, "history": false})),
-        ("POST", "/subclusters/default/copy", json!({"to": name, "history": true})),
+        (
+            "POST",
+            "/subclusters/default/commits",
+            json!({"expected_revision": 1, "copy": {"subcluster": name, "revision": 1}}),
+        ),
+        ("POST", "/subclusters/default/copy", json!({"to": name})),
         ("POST", "/subclusters/default/copy", json!({name: 1})),
         ("PUT", "/subclusters/default/override", json!({"node": name})),
         ("POST", "/subclusters/default/rollout", json!({"command": "hold", "node": name})),

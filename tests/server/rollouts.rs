@@ -279,25 +279,6 @@ fn node_that_rejects_a_global_revision_is_failed_in_its_own_subcluster() {
 }
 
 #[test]
-fn undo_that_brings_the_files_back_is_rejected() {
-    let server = start();
-    let clone = server.git().clone_of("default");
-    clone.push_file("a.conf", "bad\n");
-    let abort = json!({ "command": "abort", "release": id(&status(&server)["release"]) });
-    assert_eq!(server.curl(ROLLOUT).json("POST", abort).status, 200);
-    succeeds(clone.git(&["revert", "--no-edit", "HEAD"]));
-    clone.write("a.conf", "bad\n");
-    clone.write("note", "note\n");
-    clone.commit("Add a note");
-    let claim = ["push", "-o", "undo=default:revision=2", "origin"];
-    for target in ["HEAD:refs/heads/proposals/note", "boot"] {
-        let printed = text(&clone.git(&[&claim[..], &[target]].concat()));
-        assert!(printed.contains("does not undo the changes that it names"), "{printed}");
-    }
-    assert_eq!(assignment(&server, "mta2")["release"]["own"]["revision"], 1);
-}
-
-#[test]
 fn undeleted_subcluster_keeps_its_stop_and_holds() {
     const WEST: &str = "/subclusters/west/rollout";
     let server = start();

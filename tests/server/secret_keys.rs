@@ -288,8 +288,7 @@ fn age_files_are_ordinary_until_the_first_key() {
     assert!(!server.state("secret-keys").exists());
 
     create_key(server.curl("/subclusters/global/secret-keys"), None);
-    let copy = json!({ "to": "global", "history": false });
-    let reply = server.curl("/subclusters/default/copy").json("POST", copy);
+    let reply = server.copy("default", "global", false);
     assert_problem(reply, "invalid-secret", r#""old.age" would become an unreadable secret"#);
 }
 

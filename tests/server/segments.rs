@@ -103,7 +103,7 @@ fn change(random: &mut Random, writer: &Clone, number: usize) {
         6 => {
             git(&["push", "--quiet", "origin", "HEAD:refs/heads/running"]);
         }
-        // Few different contents, so that many changes restore an earlier state.
+        // Few different contents, so that many restore -r an earlier state.
         _ => _ = writer.push_file(&file, random_below(random, 3).to_string()),
     }
 }

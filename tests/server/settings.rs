@@ -3,8 +3,6 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 
-use serde_json::json;
-
 use crate::fixture::{Clone, Server, eventually, fails, succeeds, text};
 
 const FILE: &str = "ecconfigd.conf";
@@ -46,8 +44,7 @@ fn push_cannot_invalidate_the_settings() {
 
     assert_eq!(server.curl("/subclusters/west").method("PUT").status, 201);
     server.git().clone_of("west").push_file(FILE, TYPO);
-    let copy = json!({ "to": "global", "history": false });
-    let reply = server.curl("/subclusters/west/copy").json("POST", copy);
+    let reply = server.copy("west", "global", false);
     assert!(reply.text().contains("alow"), "{reply:?}");
     assert_eq!(server.revision("global"), 2);
 }

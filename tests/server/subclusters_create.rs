@@ -14,7 +14,7 @@ fn new_subcluster_has_the_packaged_templates() {
     let reply = create(&server, "west");
     let west = server.git().clone_of("west");
     let expected = json!({
-        "name": "west", "revision": 1, "commit": west.rev("HEAD"), "running": null, "conflict": false,
+        "name": "west", "revision": 1, "commit": west.rev("HEAD"), "conflict": false,
     });
     assert_eq!((reply.status, reply.json()), (201, expected.clone()));
     assert_eq!(server.curl("/subclusters/west").send().json(), expected);
@@ -166,7 +166,7 @@ fn create_until_killed(server: &mut Server, names: &[String], moment: f64) -> Ve
         .chunks(2)
         .flat_map(|pair| {
             let put = url(&format!("/subclusters/{}", pair[0])).args(["--request", "PUT"]);
-            let body = json!({"to": pair[1], "history": true}).to_string();
+            let body = json!({"to": pair[1]}).to_string();
             let copy = url("/subclusters/default/copy")
                 .header("Content-Type: application/json")
                 .args(["--data", &body]);

@@ -12,11 +12,10 @@ fn all_subclusters_are_listed_with_their_status() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
     let commit = clone.push_file("default/a.conf", "a\n");
-    let running = push_running(&clone);
     let global = server.git().clone_of("global").rev("HEAD");
     let expected = json!([
-        {"name": "default", "revision": 2, "commit": commit, "running": running, "conflict": false},
-        {"name": "global", "revision": 1, "commit": global, "running": null, "conflict": false},
+        {"name": "default", "revision": 2, "commit": commit, "conflict": false},
+        {"name": "global", "revision": 1, "commit": global, "conflict": false},
     ]);
     let reply = poll(&server, "");
     assert_eq!(reply.json(), expected);
@@ -80,8 +79,7 @@ fn unchanged_status_returns_304() {
     assert!(is_known("?name=global", &global), "a commit to another subcluster");
     let all = etag("");
     push_running(&clone);
-    assert!(!is_known("", &all), "a saved running configuration");
-    let all = etag("");
+    assert!(is_known("", &all), "a saved running configuration");
     succeeds(clone.git(&["push", "--quiet", "origin", "boot:topic"]));
     assert!(is_known("", &all), "a branch that is not part of the status");
 }
@@ -109,7 +107,7 @@ fn an_empty_repository_has_no_revision() {
     let init = ["init", "--quiet", "--bare", path.to_str().unwrap()];
     server.recover(|server| _ = succeeds(server.git().run(&init)));
     let west = json!([
-        {"name": "west", "revision": null, "commit": null, "running": null, "conflict": false},
+        {"name": "west", "revision": null, "commit": null, "conflict": false},
     ]);
     assert_eq!(poll(&server, "?name=west").json(), west);
 }

@@ -45,8 +45,8 @@ fn token_for_one_subcluster_deploys_it_and_can_do_nothing_else() {
         assert_eq!((reply.status, reply.header("x-config-revision")), (403, None), "{path}");
     }
     for to in ["default", "global"] {
-        let copy =
-            curl("/subclusters/west/copy").json("POST", json!({ "to": to, "history": false }));
+        let (path, body) = server.copy_request("west", to, false);
+        let copy = curl(&path).json("POST", body);
         assert_eq!(copy.status, 403, "{copy:?}");
     }
     let pause = curl("/subclusters/global/rollout").json(

@@ -258,8 +258,8 @@ fn edits_are_validated_as_the_subclusters_read_them() {
     assert!(stderr.contains("In subcluster default:"), "{stderr}");
     assert!(stderr.contains("global/inbound:1:14"), "{stderr}");
 
-    let stderr = accepted(push(&clone, "default/own.conf", &listener("Open_Relay = true"), &[]));
-    assert!(stderr.contains("warning[open-relay]"), "{stderr}");
+    let stderr = rejected(push(&clone, "default/own.conf", &listener("Open_Relay = true"), &[]));
+    assert!(stderr.contains("error[open-relay]"), "{stderr}");
 }
 
 #[test]
@@ -284,10 +284,7 @@ fn copy_is_rejected_over_a_subcluster_and_only_logged_with_history() {
     assert!(!server.log().contains("has validation problems"), "the templates are valid");
     let clone = server.git().clone_of("default");
     accepted(push(&clone, "default/listener.conf", UNCLOSED, &["-o", "force-invalid=test"]));
-    let copy = |to: &str, history: bool| {
-        let body = json!({ "to": to, "history": history });
-        server.curl("/subclusters/default/copy").json("POST", body)
-    };
+    let copy = |to, history| server.copy("default", to, history);
     let reply = copy("west", false);
     assert_eq!(reply.status, 409);
     assert!(reply.text().starts_with(FIRST_ERROR), "{reply:?}");
@@ -345,7 +342,9 @@ fn git_shows_each_kind_of_error_with_a_caret() {
         if file.starts_with("global/") {
             continue;
         }
-        let stderr = rejected(push(&clone, &format!("{code}/{file}"), content, &[]));
+        // A risk is found only in a file that a node reads.
+        let path = if file.contains('/') { file.to_owned() } else { format!("{code}/{file}") };
+        let stderr = rejected(push(&clone, &path, content, &[]));
         assert!(stderr.contains(&format!("remote: {error}")), "{code}: {stderr}");
         let is_caret = |line: &str| line.starts_with("remote: ") && line.contains('^');
         assert!(stderr.lines().any(is_caret), "{code}: {stderr}");

@@ -20,7 +20,7 @@ def _line(bench, title, push_site):
     """`push_site` fills a clone and its server, and returns a function from a value to the changed files."""
     def prepare(programs, is_validated=True):
         cluster = Cluster(bench, programs, 1)
-        settings = "" if is_validated else "errors = off warnings = off"
+        settings = "" if is_validated else "errors = off warnings = off refuse_risks = ()"
         cluster.commit_global("ecconfigd.conf", f"validation {{ {settings} }}\n")
         clone = Clone(cluster.clients, cluster.members[0], bench.new_directory())
         change = push_site(bench.scale, clone, is_validated)

@@ -67,11 +67,11 @@ pub use nodes::{
 };
 pub use probe::{ProbeRules, SmtpListener};
 pub use problem::{ErrorCode, PROBLEM_JSON, Problem};
-pub use push::selection::{ChangeSelector, SelectedChanges, SelectedPart, SelectedSpan};
+pub use push::undo::{ChangeSelector, RevisionEffect, UndoTarget};
 pub use push::{
     BLOCKED_WARNING, BLOCKS_WARNING, CommitDiagnostic, CommitOutcome, CommitPreview, CommitRequest,
-    CommitResponse, ContentEncoding, FileOperation, HELD_BACK_NOTICE, PreviewedSubcluster,
-    PushNotice, ROLLOUT_NOTICE, is_held_back,
+    CommitResponse, ContentEncoding, DELAYED_NOTICE, FileOperation, HELD_BACK_NOTICE,
+    PreviewedFile, PreviewedSubcluster, PushNotice, ROLLOUT_NOTICE, is_held_back,
 };
 pub use report::{NodeReport, Timestamp};
 pub use rollout::{

@@ -111,6 +111,9 @@ pub struct Problem {
     pub status: u16,
     /// A one-line description. Sanitize it before printing if it came from the network.
     pub detail: String,
+    /// With `rejected`: the same on several lines, for people. Absent if that would be one line too.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub text: Option<String>,
     /// Suggested next steps, without the `hint:` label.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub hints: Vec<String>,
@@ -142,7 +145,9 @@ impl Problem {
         let message = error.to_message();
         let detail = message.one_line();
         let hints = bounded(&message.all_hints());
-        Self { code, status: code.status(), detail, hints, ..Self::default() }
+        let text = Some(message.to_cause().text())
+            .filter(|text| code == ErrorCode::Rejected && text.contains('\n'));
+        Self { code, status: code.status(), detail, text, hints, ..Self::default() }
     }
 
     /// The `error:` and `hint:` lines for git's side-band, without a final line break.

@@ -66,6 +66,9 @@ pub struct RolloutStatus {
     /// Whether a freeze holds back new revisions, even if none is waiting.
     #[serde(skip_serializing_if = "is_default")]
     pub freeze: bool,
+    /// The reason that was given for the freeze.
+    #[serde(skip_serializing_if = "is_default")]
+    pub freeze_reason: Option<String>,
     /// The details of a stop.
     pub stop: Option<RolloutStop>,
     /// The gates' verdict on each wave so far, in order. That on a wave which is still updating or baking is
@@ -114,7 +117,7 @@ impl WindowStatus {
     }
 }
 
-/// A revision that is not stable yet.
+/// A revision in a list of changes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct IncludedRevision {
     /// The subcluster whose repository has the revision, which may be `global`.
@@ -128,6 +131,14 @@ pub struct IncludedRevision {
     pub author: String,
     /// The first line of the commit message.
     pub subject: String,
+}
+
+/// Such as `revision 14 of default by postmaster: Add a relay`.
+impl std::fmt::Display for IncludedRevision {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Self { subcluster, revision, author, subject, .. } = self;
+        write!(f, "revision {revision} of {subcluster} by {author}: {subject}")
+    }
 }
 
 /// The state of a release.
@@ -511,21 +522,6 @@ impl RolloutStatus {
         self.queued.filter(|_| takes_all).or(self.release)
     }
 
-    /// The status as if a direct rollout in progress were complete. All nodes are assigned its changes, so a new commit
-    /// neither waits for them nor takes them along.
-    #[must_use]
-    pub fn without_released(mut self) -> Self {
-        let is_released = |status: &Self| status.is_direct && status.started.is_some();
-        let is_summary_released =
-            self.subclusters.iter().all(|other| is_released(other) && other.queued.is_none());
-        if let Some(release) = self.release.filter(|_| is_released(&self) && is_summary_released) {
-            self = self.with_releases(release, release);
-            self.includes
-                .retain(|included| included.revision > release.half(&included.subcluster).revision);
-        }
-        self
-    }
-
     /// Sets `release` and `stable`, and the fields that repeat parts of them.
     #[must_use]
     pub fn with_releases(self, release: Release, stable: Release) -> Self {
@@ -637,7 +633,7 @@ impl RolloutStop {
     /// and otherwise by this stop.
     pub fn selector(&self) -> (&str, ChangeSelector) {
         let own = self.own_range().map(|range| (self.subcluster.as_str(), range));
-        let global = self.global_range(&[]).map(|range| (GLOBAL, range));
+        let global = self.global_range().map(|range| (GLOBAL, range));
         let by_stop = || ChangeSelector::Stop(format!("{:.7}", self.change));
         match own.or(global) {
             Some((name, range)) if self.changes == 1 && range.is_single() => {
@@ -656,19 +652,9 @@ impl RolloutStop {
         StoppedRange::new(self.base.own.revision, self.release.own.revision)
     }
 
-    /// The stopped revisions of `global`. Given [`RolloutStatus::includes`], this leaves out the changes to the
-    /// settings at both ends, which must not be undone.
-    pub fn global_range(&self, includes: &[IncludedRevision]) -> Option<StoppedRange> {
-        let range = StoppedRange::new(self.base.global.revision, self.release.global.revision)?;
-        if includes.is_empty() {
-            return Some(range);
-        }
-        let included = includes.iter().filter(|included| included.subcluster == GLOBAL);
-        let numbers = included.map(|included| included.revision);
-        let numbers = numbers.filter(|number| range.base < *number && *number <= range.newest);
-        let oldest = numbers.clone().min()?;
-        let newest = numbers.max()?;
-        StoppedRange::new(oldest - 1, newest)
+    /// The stopped revisions of `global`, including any changes to the settings.
+    pub fn global_range(&self) -> Option<StoppedRange> {
+        StoppedRange::new(self.base.global.revision, self.release.global.revision)
     }
 
     /// The cause on one line.

@@ -20,9 +20,6 @@ pub struct SubclusterHead {
     /// The commit of `revision`.
     #[schemars(with = "Option<crate::ObjectIdSchema>")]
     pub commit: Option<Id>,
-    /// The newest commit of the branch `running`.
-    #[schemars(with = "Option<crate::ObjectIdSchema>")]
-    pub running: Option<Id>,
     /// Whether the subcluster is in CONFLICT.
     #[serde(default)]
     pub conflict: bool,
@@ -86,12 +83,10 @@ pub struct SubclusterDeletion {
 
 /// The body of `POST /subclusters/NAME/copy`.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields, expecting = "an object with \"to\" and \"history\"")]
+#[serde(deny_unknown_fields, expecting = "an object with \"to\"")]
 pub struct CopyRequest {
-    /// The destination subcluster.
+    /// The subcluster to create.
     pub to: String,
-    /// If true, creates the destination with the full history. Otherwise commits the newest files to an existing one.
-    pub history: bool,
 }
 
 /// The body of `PUT` and `DELETE /subclusters/NAME/override`.
@@ -165,7 +160,7 @@ pub struct ProposalStatus {
     /// The resulting revision of `global`, if the proposal changes both.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub global_revision: Option<u64>,
-    /// How `revision` will reach the nodes, in the words of a push. `None` if all of them get it on their next pull.
+    /// How the change will reach the nodes, in the words of a push. `None` if all of them get it on their next pull.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rollout: Option<String>,
     /// A unified diff; only present if a single proposal was requested.
@@ -216,6 +211,15 @@ pub struct ScheduleCancellation {
 }
 
 impl ProposalStatus {
+    /// The commit of its half in a subcluster, if it has one.
+    pub fn commit_in(&self, subcluster: &str) -> Option<Id> {
+        if subcluster == self.subcluster {
+            Some(self.commit)
+        } else {
+            self.global_commit.filter(|_| subcluster == ecconfigd_momentum::GLOBAL)
+        }
+    }
+
     /// Set if the change was rejected or cancelled.
     pub fn cancellation(&self) -> Option<&ScheduleCancellation> {
         self.rejected.as_ref().or_else(|| self.schedule.as_ref()?.cancelled.as_ref())
@@ -244,7 +248,7 @@ pub struct ChangeList {
 /// A change that has not reached all nodes.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ListedChange {
-    /// The name of a proposal or scheduled change. For a committed change, the first 7 digits of its last commit.
+    /// The name of a proposal or scheduled change, which it keeps. For any other change, the first 7 digits of its last commit.
     pub id: String,
     /// The subcluster that it changes, followed by `global` if it changes both.
     pub subclusters: Vec<String>,
@@ -383,7 +387,7 @@ impl PatchWarning {
 }
 
 /// The body of `POST /subclusters/NAME/proposals/PROPOSAL`.
-#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ApprovalRequest {
     /// The commit that the administrator has reviewed.
@@ -395,6 +399,9 @@ pub struct ApprovalRequest {
     /// Push options, as for `git push -o`.
     #[serde(default)]
     pub options: Vec<String>,
+    /// Whether to record nothing, and only report how the change would reach the nodes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
 }
 
 /// The response to `PUT /config/NAME/running/NODE/FILE`.

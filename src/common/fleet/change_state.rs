@@ -94,7 +94,12 @@ fn wait_in_rollout(revisions: &[RevisionSpan], status: &RolloutStatus) -> Option
         return Some(wait(ChangeState::Paused, reason));
     }
     if status.state == RolloutPhase::Frozen || (is_newer_than_rollout && status.freeze) {
-        return Some(wait(ChangeState::Frozen, format!("waits for the freeze of {name} to end")));
+        let reason =
+            status.freeze_reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
+        return Some(wait(
+            ChangeState::Frozen,
+            format!("waits for the freeze of {name} to end{reason}"),
+        ));
     }
     if status.state == RolloutPhase::Blocked {
         return Some(wait(ChangeState::Blocked, format!("blocked in {name}{details}")));

@@ -217,8 +217,9 @@ pub(crate) struct ListOf<T: 'static> {
     pub parse: fn(&str) -> Option<T>,
     /// Describes the accepted items.
     pub expected: &'static str,
-    /// Either no items or all of them.
     pub default: &'static [T],
+    /// Describes `default`.
+    pub default_text: &'static str,
 }
 
 impl<T: Clone> ValueForm for ListOf<T> {
@@ -243,10 +244,9 @@ impl<T: Clone> ValueForm for ListOf<T> {
     }
 
     fn describe(&self) -> FormDescription {
-        let default = if self.default.is_empty() { "empty" } else { "all" };
         FormDescription {
             values: format!("a list of {}", self.expected),
-            default: default.to_owned(),
+            default: self.default_text.to_owned(),
         }
     }
 }

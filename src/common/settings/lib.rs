@@ -7,6 +7,7 @@
 //! | `parse` | the only parser of the file |
 //! | `pattern` | which files a `writers` or `approval` rule applies to |
 //! | `rule_warnings` | rules that are ambiguous or match nothing |
+//! | `freeze` | edits the file to start or end a freeze |
 //! | `window` | the syntax of a maintenance window, and which times it includes |
 //! | `active` | which version of the file applies if the newest one is invalid |
 //! | `reference` | `docs/settings.md` and `eccfg help settings`, generated from the declarations |
@@ -18,6 +19,7 @@
 
 mod active;
 mod declaration;
+mod freeze;
 mod parse;
 mod pattern;
 mod reference;
@@ -26,6 +28,7 @@ mod stanzas;
 mod window;
 
 pub use active::{ActiveSettings, MAX_SEARCHED_REVISIONS, SettingsProblem};
+pub use freeze::with_freeze;
 pub use parse::{InvalidSettings, MAX_SETTINGS_SIZE};
 pub use pattern::RulePattern;
 pub use reference::{EXAMPLE_FILE, help_page, reference};

@@ -102,7 +102,7 @@ mod tests {
         assert!(rollout.is_frozen);
         assert_eq!(rollout.waves.len(), 2);
         assert_eq!(rollout.bake, 600);
-        assert_eq!(settings.approval.explicit().count(), 1);
+        assert_eq!(settings.approval.stanzas().count(), 1);
         assert_eq!(settings.receivers.len(), 2);
     }
 

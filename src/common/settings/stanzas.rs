@@ -90,11 +90,6 @@ impl<T> PerSubcluster<T> {
         named.map(|(name, options)| (Some(name.as_str()), options)).or(self.cluster_wide())
     }
 
-    /// The options of every stanza in the file.
-    pub fn explicit(&self) -> impl Iterator<Item = &T> {
-        self.stanzas().map(|(_, options)| options)
-    }
-
     /// The name and the options of every stanza in the file.
     pub fn stanzas(&self) -> impl Iterator<Item = (Option<&str>, &T)> {
         let named = self.named.iter().map(|(name, options)| (Some(name.as_str()), options));
@@ -121,12 +116,14 @@ const NETWORKS: ListOf<IpNet> = ListOf {
     parse: |text| text.parse().ok().or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from)),
     expected: "addresses and networks, such as \"192.0.2.0/24\"",
     default: &[],
+    default_text: "empty",
 };
 const EVENTS: ListOf<EventKind> = ListOf {
     parse: |word| word.parse().ok(),
     expected: "commit, rollout_stopped, gate_warning, node_failed, proposal, schedule_cancelled, \
                proposal_rejected, change_warning, drift, certificate, no_leader and server",
     default: EventKind::VARIANTS,
+    default_text: "all",
 };
 const RISKS: ListOf<&[Code]> = ListOf {
     parse: |word| match word {
@@ -134,11 +131,17 @@ const RISKS: ListOf<&[Code]> = ListOf {
         _ => Code::RISKS.iter().find(|code| code.name() == word).map(std::slice::from_ref),
     },
     expected: "risk codes such as open-relay, or all",
-    default: &[],
+    default: &[&[Code::OpenRelay]],
+    default_text: "`( open-relay )`",
 };
 
 fn texts(what: &'static str) -> ListOf<String> {
-    ListOf { parse: |text| Some(text.to_owned()), expected: what, default: &[] }
+    ListOf {
+        parse: |text| Some(text.to_owned()),
+        expected: what,
+        default: &[],
+        default_text: "empty",
+    }
 }
 
 stanza! {
@@ -286,12 +289,18 @@ stanza! {
             choices: &[("yes", true), ("no", false)],
             default: false,
         },
+        /// The reason for the freeze, which the status shows. `eccfg freeze` sets both options.
+        "freeze_reason" => freeze_reason: Option<String> = StringOf {
+            parse: |text| Some(text.to_owned()),
+            expected: "text",
+        },
         /// The [maintenance windows](rollouts.md#maintenance-windows), outside of which no rollout and no wave starts.
         /// Requires `time_zone`.
         "windows" => windows: Arc<[MaintenanceWindow]> = ListOf {
             parse: MaintenanceWindow::parse,
             expected: "days and times, such as \"Mon-Fri 22:00-02:00\"",
             default: &[],
+            default_text: "empty",
         },
         /// The time zone of `windows`.
         "time_zone" => time_zone: Option<String> = StringOf {
@@ -358,6 +367,7 @@ const RECIPIENTS: ListOf<String> = ListOf {
     parse: |text| is_probe_address(text).then(|| text.to_owned()),
     expected: "email addresses",
     default: &[],
+    default_text: "empty",
 };
 
 stanza! {
@@ -370,6 +380,7 @@ stanza! {
             parse: probe_endpoint,
             expected: "IP addresses with ports, such as \"127.0.0.1:25\"",
             default: &[],
+            default_text: "empty",
         },
         /// The node's own address to connect from. To test `reject`, choose one that is not allowed to relay.
         "source" => source: Option<IpAddr> = StringOf {
@@ -503,6 +514,7 @@ stanza! {
             parse: |to| to.parse::<Mailbox>().ok(),
             expected: "email addresses",
             default: &[],
+            default_text: "empty",
         },
         /// The sender. If not set, `ecconfigd@HOST` is used.
         "from" => from: Option<Mailbox> = StringOf {

@@ -241,7 +241,7 @@ fn warn_of_pending_changes(layout: &Layout) {
                  the backup"
             ))
             .hint(format!(
-                "to cancel it, start the server and run `eccfg changes cancel {name} --subcluster \
+                "to cancel it, start the server and run `eccfg undo {name} --subcluster \
                  {subcluster}`"
             )),
         );

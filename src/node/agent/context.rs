@@ -6,7 +6,7 @@ use std::{fs, io};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_client::{Credentials, RedactedReport, Remote, TransferProgress};
 use ecconfigd_momentum::{Address, ClusterBoot};
-use ecconfigd_worktree::{WorkingCopy, WorkingCopyLock, WorkingCopyPaths};
+use ecconfigd_worktree::{WorkingCopy, WorkingCopyPaths};
 use rustls::ClientConfig;
 
 use super::node::environment::NodeEnvironment;
@@ -46,13 +46,6 @@ pub trait AgentHost {
 
     /// Opens the working copy without locking it.
     fn open_working_copy(&self) -> Result<WorkingCopy, Error>;
-
-    /// Takes proposed changes out of a working copy that has just been locked, so that no reload can load them.
-    fn reset_proposed(
-        &self,
-        lock: &WorkingCopyLock,
-        working_copy: &WorkingCopy,
-    ) -> Result<(), Error>;
 
     /// The servers, in the order in which to try them.
     fn servers(&self, working_copy: &WorkingCopy) -> Result<Vec<Address>, Error>;
@@ -170,10 +163,6 @@ pub(crate) mod tests {
         }
 
         fn open_working_copy(&self) -> Result<WorkingCopy, Error> {
-            unreachable!()
-        }
-
-        fn reset_proposed(&self, _: &WorkingCopyLock, _: &WorkingCopy) -> Result<(), Error> {
             unreachable!()
         }
 

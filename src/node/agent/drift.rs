@@ -161,7 +161,7 @@ pub fn upload_edits(
     if record.saved_edits.as_ref() == Some(&upload_key) {
         return Ok(());
     }
-    remote.save_file(subcluster, &format!("{node}/{EDITS_FILE}"), &patch)?;
+    remote.save_file(subcluster, &format!("{node}/{EDITS_FILE}"), &patch, None)?;
     AgentState::update(&working_copy.paths.state, |record| record.saved_edits = Some(upload_key))
 }
 

@@ -3,7 +3,7 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use ecconfigd_worktree::{SavedProposal, WorkingCopy, WorkingCopyLock, WorkingCopyPaths};
+use ecconfigd_worktree::{WorkingCopy, WorkingCopyLock, WorkingCopyPaths};
 
 use super::{AgentEvent, Context, Error};
 
@@ -100,14 +100,14 @@ pub fn recover(
     if recovered.has_reverted {
         context.emit(AgentEvent::InterruptedUpdateReverted);
     }
-    context.host.reset_proposed(lock, working_copy)
+    Ok(())
 }
 
 /// Recovers from an interrupted update, unless another eccfg holds the lock. This needs no server, so that unconfirmed
 /// files do not stay live during an outage.
 pub(crate) fn recover_update(context: Context<'_>) -> Result<(), Error> {
     let paths = context.host.working_copy_paths()?;
-    if (paths.is_updating() || SavedProposal::is_any_pending(&paths))
+    if paths.is_updating()
         && let Some(lock) = WorkingCopyLock::try_acquire(&paths)?
     {
         recover(context, &lock, &mut context.host.open_working_copy()?)?;

@@ -65,7 +65,7 @@ impl RevisionSpan {
     fn undo_command(&self, is_candidate: bool) -> Option<String> {
         let option = if self.newest.subcluster == GLOBAL { "--global " } else { "" };
         match self.count()? {
-            1 => Some(format!("`eccfg revert-revision {option}{}`", self.newest.revision)),
+            1 => Some(format!("`eccfg undo {option}{}`", self.newest.revision)),
             2..=MAX_UNDONE if is_candidate => {
                 Some(format!("`eccfg rollback {option}{}`", self.previous.as_ref()?.revision))
             }

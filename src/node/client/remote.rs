@@ -186,6 +186,7 @@ impl Remote {
         subcluster: &str,
         path: &str,
         file: &RedactedFile,
+        message: Option<&str>,
     ) -> Result<SaveResult, Error> {
         let content = file.as_bytes();
         let parts = ["running"].into_iter().chain(path.split('/')).map(percent_encode);
@@ -201,8 +202,10 @@ impl Remote {
         if self.client.execute(&probe, &mut |_| {})?.status() == StatusCode::NOT_MODIFIED {
             return Ok(SaveResult::Unchanged);
         }
+        let query = message.map(|message| format!("?message={}", percent_encode(message)));
         let request = HttpRequest {
             method: Method::PUT,
+            path: format!("{}{}", probe.path, query.unwrap_or_default()),
             if_none_match: None,
             content: RequestContent::Memory(content.to_vec().into()),
             response_timeout: SLOW_RESPONSE_TIMEOUT,
@@ -267,7 +270,7 @@ pub(crate) fn read_json<T: DeserializeOwned>(response: HttpResponse<'_>) -> Resu
 }
 
 /// If the response to a change is lost, the error says that its outcome is unknown.
-fn request_json<T: DeserializeOwned>(
+pub(crate) fn request_json<T: DeserializeOwned>(
     client: &mut HttpClient,
     request: &HttpRequest,
 ) -> Result<T, Error> {

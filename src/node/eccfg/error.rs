@@ -110,9 +110,9 @@ impl ToMessage for Error {
             }
             Self::NoSuchPath { path, revision } => {
                 let hint = match revision {
-                    Some(revision) => format!(
-                        "to undo revision {revision}, run `eccfg revert-revision {revision}`"
-                    ),
+                    Some(revision) => {
+                        format!("to undo revision {revision}, run `eccfg undo {revision}`")
+                    }
                     None => format!(
                         "if it was deleted in an earlier revision, run `eccfg restore {}`",
                         shell_quoted(path)

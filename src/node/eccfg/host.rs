@@ -6,10 +6,9 @@ use ecconfigd_agent::{AgentEvent, AgentHost, Context, Error, Login};
 use ecconfigd_api::output::FilesResult;
 use ecconfigd_client::{Credentials, PasswordSource, RedactedReport, Remote, TransferProgress};
 use ecconfigd_momentum::Address;
-use ecconfigd_worktree::{WorkingCopy, WorkingCopyLock, WorkingCopyPaths};
+use ecconfigd_worktree::{WorkingCopy, WorkingCopyPaths};
 use rustls::ClientConfig;
 
-use crate::commit::saved::reset_proposed;
 use crate::connection::best_effort::try_report;
 use crate::login::LoginAs;
 use crate::output::events::print_event;
@@ -32,14 +31,6 @@ impl AgentHost for Session {
 
     fn open_working_copy(&self) -> Result<WorkingCopy, Error> {
         Ok(self.working_copy()?)
-    }
-
-    fn reset_proposed(
-        &self,
-        lock: &WorkingCopyLock,
-        working_copy: &WorkingCopy,
-    ) -> Result<(), Error> {
-        Ok(reset_proposed(self, lock, working_copy, None)?)
     }
 
     fn servers(&self, working_copy: &WorkingCopy) -> Result<Vec<Address>, Error> {
@@ -87,13 +78,11 @@ pub struct CommandHost<'a> {
     session: &'a Session,
     /// The agent emits its events through a shared reference.
     result: RefCell<&'a mut FilesResult>,
-    /// The proposal that the command has sent, and reports itself.
-    pub own_proposal: Option<&'a str>,
 }
 
 impl<'a> CommandHost<'a> {
     pub fn new(session: &'a Session, result: &'a mut FilesResult) -> Self {
-        Self { session, result: RefCell::new(result), own_proposal: None }
+        Self { session, result: RefCell::new(result) }
     }
 
     pub fn agent(&self) -> Context<'_> {
@@ -121,14 +110,6 @@ impl AgentHost for CommandHost<'_> {
 
     fn open_working_copy(&self) -> Result<WorkingCopy, Error> {
         AgentHost::open_working_copy(self.session)
-    }
-
-    fn reset_proposed(
-        &self,
-        lock: &WorkingCopyLock,
-        working_copy: &WorkingCopy,
-    ) -> Result<(), Error> {
-        Ok(reset_proposed(self.session, lock, working_copy, self.own_proposal)?)
     }
 
     fn servers(&self, working_copy: &WorkingCopy) -> Result<Vec<Address>, Error> {

@@ -29,8 +29,6 @@ pub struct CreatedProposal {
     pub name: String,
     /// The number of approvals given and required, if the server reported them in time.
     pub approvals: Option<(usize, usize)>,
-    /// Whether it was created from local files, which `eccfg changes restore` can bring back.
-    pub is_restorable: bool,
     /// The server stores all options with the proposal but this one, which the approver has to repeat.
     pub force_invalid: Option<String>,
 }
@@ -38,21 +36,17 @@ pub struct CreatedProposal {
 impl CreatedProposal {
     /// Tells the author what happens next.
     pub fn message(&self) -> Message {
-        let Self { subcluster, name, approvals, is_restorable, force_invalid } = self;
+        let Self { subcluster, name, approvals, force_invalid } = self;
         let count =
             approvals.map(|(given, required)| format!(" ({given} of {required} approvals)"));
         let count = count.unwrap_or_default();
         let reason = force_invalid.as_deref().and_then(|reason| shlex::try_quote(reason).ok());
         let option = reason.map(|reason| format!(" --force-invalid {reason}")).unwrap_or_default();
-        let mut message = Message::new(format!(
+        Message::new(format!(
             "Created proposal {name} for {subcluster}{count}. It will not be deployed until it is \
              approved."
         ))
-        .hint(format!("ask another administrator to run `eccfg approve {name}{option}`"));
-        if *is_restorable {
-            message = message
-                .hint(format!("to edit the change again, run `eccfg changes restore {name}`"));
-        }
-        message
+        .hint(format!("ask another administrator to run `eccfg approve {name}{option}`"))
+        .hint(format!("to withdraw it, run `eccfg undo {name}`"))
     }
 }

@@ -8,11 +8,11 @@
 //! | `recover` | finishes or undoes an interrupted swap from its intent record, and carries concurrent edits over |
 //! | `generation` | git's worktree metadata, which is swapped together with the tree |
 //! | `plain_index` | edits the index quickly when one file changes |
-//! | `edit`, `reversal` | change individual files and the index on behalf of commands |
+//! | `edit` | changes individual files and the index on behalf of commands |
 //! | `secrets` | keeps the plaintexts of secrets next to their `.age` files, and private keys private |
 //! | `snapshots` | keeps complete copies of trees, and swaps one in without needing disk space |
 //! | `reserved_file` | replaces a small file on a full disk |
-//! | `proposed` | saves proposed changes outside the tree, resets them, and restores them |
+//! | `proposed` | takes proposed changes out of the tree |
 //! | `first_contact` | checks out into a directory that has files, and recognizes the packaged templates |
 //! | `takeover` | converts a Subversion working copy |
 //!
@@ -32,7 +32,6 @@ mod plain_index;
 mod proposed;
 mod recover;
 mod reserved_file;
-mod reversal;
 mod scan;
 mod secrets;
 mod snapshots;
@@ -50,10 +49,8 @@ pub use self::error::Error;
 pub use self::first_contact::FoundFiles;
 pub use self::merge::{ConflictSide, MergeConflict, MergeStrategy};
 pub use self::paths::{WorkingCopyLock, WorkingCopyPaths};
-pub use self::proposed::{RestoredProposal, SavedProposal};
 pub use self::recover::replaced::keep_replaced_tree;
 pub use self::reserved_file::ReservedFile;
-pub use self::reversal::TreeChange;
 pub use self::scan::changes::{FileStatus, LocalChange};
 pub use self::secrets::cache::SecretCache;
 pub use self::secrets::{LocalSecret, PlaintextState, TreeSecrets, UncachedSecret};

@@ -122,21 +122,6 @@ fn assert_unsafe_names_are_rejected(mut home: Home) {
 }
 
 #[test]
-fn reverting_a_deletion_does_not_bring_back_unsafe_names() {
-    let mut home = Home::new();
-    for hostile in home.hostile_commits() {
-        let deletion = home.commit(&[], Some(hostile));
-        // libgit2's merge fails on some of these names, and drops others.
-        let repository = &home.working_copy.own_checkout().repository;
-        let from = repository.find_commit(deletion).unwrap().tree_id();
-        let to = repository.find_commit(hostile).unwrap().tree_id();
-        let change = crate::TreeChange { checkout: 0, from, to };
-        let _ = home.working_copy.updater(&home.lock).merge_changes(&[change]);
-        home.assert_nothing_planted();
-    }
-}
-
-#[test]
 fn restoring_an_old_version_rejects_unsafe_names() {
     let home = Home::new();
     let editor = home.working_copy.editor(&home.lock);

@@ -39,5 +39,7 @@ pub use push_rules::{
     authorize_creation, entry_rejection_reason, is_ordinary_ref, measure_running,
     targets_live_config, validate_push,
 };
-pub use settings::{active_settings, is_settings_only, may_change_rules, settings_on_disk};
+pub use settings::{
+    active_settings, is_settings_only, may_change_rules, settings_at, settings_on_disk,
+};
 pub use store::ConfigStore;

@@ -95,7 +95,7 @@ pub fn settings_on_disk(repositories: &Path) -> Result<ActiveSettings, Error> {
 }
 
 /// The settings that apply while this commit is the newest revision of `global`.
-pub(crate) fn settings_at(repository: &Repository, commit: Id) -> Result<ActiveSettings, Error> {
+pub fn settings_at(repository: &Repository, commit: Id) -> Result<ActiveSettings, Error> {
     let versions = file_history::versions(
         repository,
         commit,

@@ -146,6 +146,10 @@ impl Default for Quotas {
 }
 
 impl ClusterFacts for App {
+    fn released(&self, subcluster: &str) -> Option<ecconfigd_api::Release> {
+        Some(crate::rollouts::state_of(self, subcluster)?.released())
+    }
+
     fn rules_generation(&self) -> u64 {
         self.log.state().rules_generation()
     }

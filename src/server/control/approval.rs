@@ -2,7 +2,6 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::net::Ipv4Addr;
-use std::sync::Arc;
 
 use ecconfigd_api::{
     ApprovalRequest, AuditAction, LapsedApproval, PatchWarning, PreviewedSubcluster, Problem,
@@ -32,10 +31,8 @@ use parking_lot::Mutex;
 
 use crate::error::Error;
 use crate::login::token::limits_of;
-use crate::push::{
-    BootMove, ChangeOrigin, NewChange, PartUpdates, PushOptions, checked_reason, rollout_notice,
-    submit_step,
-};
+use crate::push::{ChangeOrigin, NewChange, PartUpdates, PushOptions, checked_reason, submit_step};
+use crate::rollouts::{AssumedChange, AssumedPart, RolloutNotice};
 use crate::subclusters::Administrator;
 use crate::{App, Caller, scheduled, secrets};
 
@@ -180,8 +177,13 @@ pub fn details(
     });
     let is_visible = |subcluster: &str| caller.may(app, Action::ReadFiles(subcluster));
     let diff = secrets::compared_patch(app, caller, &review, true)?;
+    let mut status = status_with_patch(app, caller, &review, &diff)?;
+    if review.record.is_open() {
+        let at = review.record.conditions.at;
+        status.rollout = forecast(app, caller, &review, &ChangeOptions::default(), at)?.text();
+    }
     Ok(ProposalDetails {
-        status: status_with_patch(app, caller, &review, &diff)?,
+        status,
         diff,
         findings: changes::check_proposal(&app.store, app, &review, caller.actor())?,
         effective: changes::compare_proposal(&app.store, &review, &is_visible),
@@ -249,24 +251,41 @@ pub async fn approve(
     name: String,
     request: ApprovalRequest,
 ) -> Result<ProposalStatus, Error> {
-    let Administrator { app, caller, .. } = administrator.clone();
     let work = move |approver: &Administrator| approve_now(approver, &subcluster, &name, &request);
-    Ok(administrator.run(work).await?.with_notice(&app, &caller).await)
+    administrator.run(work).await
 }
 
 /// An approval that has been recorded or has committed its proposal.
-pub struct AcceptedApproval {
+struct AcceptedApproval {
     status: ProposalStatus,
-    moves: Vec<BootMove>,
     /// Whether another approval may have been recorded concurrently, so that there are enough now.
     needs_recount: bool,
 }
 
-impl AcceptedApproval {
-    /// The proposal's status. If it was committed, this waits briefly to find out how it will reach the nodes.
-    pub async fn with_notice(self, app: &Arc<App>, caller: &Caller) -> ProposalStatus {
-        ProposalStatus { rollout: rollout_notice(app, caller, self.moves).await, ..self.status }
-    }
+/// What would happen if a waiting change were committed with these further options: now, or else `at` that time. Blocks.
+pub(crate) fn forecast(
+    app: &App,
+    caller: &Caller,
+    review: &Review,
+    options: &ChangeOptions,
+    at: Option<i64>,
+) -> Result<RolloutNotice, Error> {
+    let parts = review.halves.iter().map(|half| AssumedPart {
+        subcluster: &half.subcluster,
+        quarantine: None,
+        base: half.base.into(),
+        commit: half.proposal.commit,
+    });
+    AssumedChange { parts: parts.collect(), options: with_options(review, options), at }
+        .forecast(app, caller)
+}
+
+/// The author's options, with those of an approver.
+fn with_options(review: &Review, added: &ChangeOptions) -> ChangeOptions {
+    let mut options = review.record.change.options.clone();
+    options.now |= added.now;
+    options.retry |= added.retry;
+    options
 }
 
 /// Like [`approve`], for a caller that runs on the push pool and has caught up with the log. Blocks.
@@ -278,8 +297,15 @@ pub fn approve_now(
     subcluster: &str,
     name: &str,
     request: &ApprovalRequest,
-) -> Result<AcceptedApproval, Error> {
+) -> Result<ProposalStatus, Error> {
     let options = PushOptions::read_strictly(&request.options).map_err(Error::BadRequest)?;
+    if request.dry_run {
+        let Administrator { app, caller, .. } = administrator;
+        let review = Review::of(&app.store, &find_open(app, subcluster, name)?)?;
+        let at = review.record.conditions.at;
+        let rollout = forecast(app, caller, &review, &options.recorded, at)?.text();
+        return Ok(ProposalStatus { rollout, ..status_of(app, &app.log.state(), &review)? });
+    }
     let attempt = || {
         retry_if_stale(|| {
             let app = &administrator.app;
@@ -289,15 +315,15 @@ pub fn approve_now(
     };
     let first = attempt()?;
     if !first.needs_recount {
-        return Ok(first);
+        return Ok(first.status);
     }
 
     // Each of two concurrent approvals may have missed the other, and then nobody would commit.
     match attempt() {
         // Another administrator has committed or rejected the proposal since.
-        Err(Error::Repository(repository::Error::NotFound(_))) => Ok(first),
+        Err(Error::Repository(repository::Error::NotFound(_))) => Ok(first.status),
         Err(error) => Err(after_approval(name, &error)),
-        recounted => recounted,
+        Ok(recounted) => Ok(recounted.status),
     }
 }
 
@@ -366,7 +392,6 @@ fn try_approve(
     review.facts.approvals.push(record.clone());
     let mut status = status_of(app, &state, &review)?;
 
-    let mut moves = Vec::new();
     let is_final = !is_scheduled && status.approved_by.len() >= status.required;
     let mut submission = with_supporters(app, caller, &state, &review, &status.approved_by)?;
     // The approval itself may have been recorded by an earlier attempt.
@@ -374,17 +399,14 @@ fn try_approve(
     submission.intent = describe(verb, &review.record, Some(&review.facts.digest));
     if is_final {
         // Hurrying somebody else's change is a promotion.
-        let ChangeOptions { now, retry, .. } = options.recorded;
-        if now {
+        if options.recorded.now {
             for part in &review.record.change.parts {
                 app.authorize(caller.actor(), Action::DirectRollout(&part.subcluster))?;
             }
         }
-        let mut recorded = review.record.change.options.clone();
-        recorded.now |= now;
-        recorded.retry |= retry;
+        let recorded = with_options(&review, &options.recorded);
         let options = PushOptions { recorded, ..options.clone() };
-        moves = commit(administrator, &review, &options, submission, &mut status)?;
+        commit(administrator, &review, &options, submission, &mut status)?;
     } else if is_new {
         let step = TransitionStep::Approve { account: record.account, binding: record.binding };
         submit_step(app, &review.record, step, submission)?;
@@ -399,7 +421,7 @@ fn try_approve(
             message,
         });
     }
-    Ok(AcceptedApproval { status, moves, needs_recount: is_new && !is_final })
+    Ok(AcceptedApproval { status, needs_recount: is_new && !is_final })
 }
 
 /// A submission that is rejected if the change's submitter, or one of the approvals that were counted in `state`, has
@@ -477,7 +499,7 @@ pub(crate) fn commit(
     options: &PushOptions,
     submission: Submission,
     status: &mut ProposalStatus,
-) -> Result<Vec<BootMove>, Error> {
+) -> Result<(), Error> {
     let Administrator { app, caller, .. } = administrator;
     let extra_approvals = extra_approvals(&app.log.state(), review);
     let record = &review.record;
@@ -510,10 +532,8 @@ pub(crate) fn commit(
     let warning =
         |message| PatchWarning { code: PatchNoteCode::Blocks.name().into(), path: None, message };
     status.warnings.extend(accepted.blocked.iter().map(Message::text).map(warning));
-    let committed = change.parts.iter().zip(&accepted.applied);
-    let moves = committed
-        .filter_map(|(part, applied)| BootMove::new(part.subcluster, &part.commands[0], applied));
-    Ok(moves.collect())
+    status.rollout = accepted.notice.text();
+    Ok(())
 }
 
 /// Rejects a proposal or cancels a scheduled change, with all of its halves. `reason` may be empty. Blocks.

@@ -1,7 +1,9 @@
-//! Lists the revisions that a rollout includes.
+//! Describes revisions for lists of changes.
 
 use ecconfigd_api::{IncludedRevision, RolloutStatus};
 use ecconfigd_changes::is_settings_only;
+use ecconfigd_fleet::rollout::reverted;
+use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::browse::revision_info;
 
@@ -43,4 +45,34 @@ pub fn revisions(app: &App, status: &RolloutStatus) -> Vec<IncludedRevision> {
         }
     }
     included
+}
+
+/// `None` if this member cannot read the revision. Blocks.
+pub(crate) fn revision(app: &App, name: &str, number: u64) -> Option<IncludedRevision> {
+    let info = revision_info(&*app.store.get(name).ok()?, number).ok()?;
+    let record = app.log.state().changes.committed_at(name, info.commit);
+    Some(IncludedRevision {
+        subcluster: name.to_owned(),
+        revision: number,
+        change: record.map_or(info.commit, |record| record.id()),
+        author: app.author(name, &info),
+        subject: info.subject(),
+    })
+}
+
+/// Whether a commit of a subcluster has the change with this revision: it is that revision or a later one, and no undo
+/// in between has taken the change out. Blocks.
+pub fn contains(app: &App, name: &str, commit: Id, revision: u64) -> bool {
+    let Ok(subcluster) = app.store.get(name) else { return false };
+    if subcluster.revision_of(commit).is_none_or(|own| own < revision) {
+        return false;
+    }
+    let undone = reverted(&app.log.state().changes.between(name, Id::ZERO, commit));
+    // An undo names a change by its last revision.
+    let state = app.log.state();
+    !undone.iter().any(|last| {
+        let part = state.changes.ending_at(name, *last).and_then(|change| change.part(name));
+        let base = part.and_then(|part| subcluster.revision_of(part.parent));
+        base.is_some_and(|base| base < revision) && subcluster.revision_of(*last) >= Some(revision)
+    })
 }

@@ -12,7 +12,6 @@ use ecconfigd_base::time::utc;
 use ecconfigd_base::tunable::Tunable;
 use ecconfigd_changes::active_settings;
 use ecconfigd_changes::proposals::{MergeOutcome, Review};
-use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::{self, Action};
 use ecconfigd_policy::schedule::{
     CancelReason, CancelledChange, ScheduleDecision, ScheduleFacts, expiry_times,
@@ -28,7 +27,7 @@ use tokio::time::sleep;
 
 use crate::push::{PushOptions, submit_step};
 use crate::subclusters::Administrator;
-use crate::{App, Caller, Error, approval, notifications, rollouts};
+use crate::{App, Caller, Error, approval, notifications};
 
 /// The longest sleep, in seconds, so that a step of the system clock is noticed.
 const MAX_SLEEP: i64 = 10;
@@ -38,14 +37,6 @@ const BACKOFF: Duration = Duration::from_secs(2);
 const MAX_REASON: usize = 500;
 /// How far the scheduler is ahead of the clock.
 static HEAD_START: Tunable = Tunable::new("SCHEDULE_HEAD_START", Duration::ZERO);
-
-/// The pending changes of a subcluster, the next one first, followed by the most recently cancelled ones. Blocks.
-pub fn list(app: &App, subcluster: &str) -> Result<Vec<ProposalStatus>, Error> {
-    let mut all = approval::list_where(app, subcluster, |record| record.conditions.at.is_some())?;
-    let pending = all.partition_point(|status| status.cancellation().is_none());
-    all[..pending].sort_by_key(|status| status.schedule.as_ref().map(|schedule| schedule.at));
-    Ok(all)
-}
 
 /// Rejects deleting a subcluster with a pending change, which would otherwise vanish without a notification, and
 /// return with the subcluster. In CONFLICT nothing can be cancelled, so that is no obstacle.
@@ -62,7 +53,7 @@ pub(crate) fn require_none_pending(app: &App, subcluster: &Subcluster) -> Result
         "cannot delete subcluster {name}: change {change} is scheduled for {}",
         utc(at)
     ))
-    .hint(format!("to cancel it, run `eccfg changes cancel {change} --subcluster {name}`"));
+    .hint(format!("to cancel it, run `eccfg undo {name}/{change}`"));
     Err(Problem::new(ErrorCode::Rejected, message).into())
 }
 
@@ -236,41 +227,21 @@ fn deploy(
         format!("deployed change {} to {subcluster}, as scheduled for {}", record.name, utc(at))
     });
 
-    if let Some(delay) = delay_of(app, state, record) {
-        notifications::report_delay(app, record, &delay)?;
+    // Nobody is there to read the notice of the commit.
+    let obstacles = approval::forecast(app, caller, review, &Default::default(), None)?.obstacles;
+    let delay = (!obstacles.is_empty())
+        .then(|| format!("is committed, but has to wait for {}", obstacles.join(" and ")));
+    if let Some(delay) = &delay {
+        notifications::report_delay(app, record, delay)?;
     }
 
     let options = PushOptions { recorded: record.change.options.clone(), ..PushOptions::default() };
-    approval::commit(author, review, &options, submission, status).map(drop)
-}
-
-/// Why the change will not reach the nodes when its author expects it. Nobody is there to read the notice. Blocks.
-fn delay_of(app: &App, state: &State, record: &WaitingChange) -> Option<String> {
-    let options = &record.change.options;
-    let (stopped, mut others): (Vec<&str>, Vec<&str>) = reached_subclusters(state, record)
-        .into_iter()
-        .partition(|name| rollouts::local_status(app, name).stop.is_some());
-    if !stopped.is_empty() && options.reverts.is_empty() {
-        return Some(format!(
-            "is committed, but is held back in {} until somebody ends the stop there",
-            stopped.join(" and ")
-        ));
+    approval::commit(author, review, &options, submission, status)?;
+    if let Some(delay) = delay {
+        let subcluster = record.subcluster();
+        tracing::warn!(subcluster, "scheduled change {} for {subcluster} {delay}", record.name);
     }
-    others.retain(|name| options.now && rollouts::is_anything_ahead(app, name, options));
-    (!others.is_empty()).then(|| {
-        format!(
-            "is committed, but waits behind earlier changes in {}, although it is urgent",
-            others.join(" and ")
-        )
-    })
-}
-
-fn reached_subclusters<'a>(state: &'a State, record: &'a WaitingChange) -> Vec<&'a str> {
-    if record.change.part(GLOBAL).is_some() {
-        state.subcluster_names().map(String::as_str).collect()
-    } else {
-        vec![record.subcluster()]
-    }
+    Ok(())
 }
 
 /// Whether the change itself was rejected. Anything else, such as a lost quorum, is retried during the grace period.

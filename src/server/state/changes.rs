@@ -24,6 +24,9 @@ pub struct Change {
     pub credential: Credential,
     /// What the submitter has asked for.
     pub options: ChangeOptions,
+    /// For a committed change, the name under which it has waited, so that users can keep calling it that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
     /// What has become of the change.
     pub status: ChangeStatus,
 }
@@ -160,15 +163,16 @@ pub(crate) fn record_commit(
     }
     parts.sort_by_key(|part| part.subcluster == GLOBAL);
     let number = state.next_change_number();
-    let (author, credential) = match waited {
-        Some(change) => (change.author, change.credential),
-        None => (sender.who.clone(), sender.credential.clone()),
+    let (author, credential, name) = match waited {
+        Some(change) => (change.author, change.credential, change.name),
+        None => (sender.who.clone(), sender.credential.clone(), None),
     };
     let change = Change {
         parts,
         author,
         credential,
         options: options.clone(),
+        name,
         status: ChangeStatus::Committed { number, time },
     };
     for ChangePart { subcluster, commit, .. } in &change.parts {
@@ -211,6 +215,7 @@ mod tests {
             author: "postmaster".into(),
             credential: Credential::Host,
             options: ChangeOptions { now: true, ..ChangeOptions::default() },
+            name: None,
             status: ChangeStatus::Committed { number, time: 0 },
         };
         changes.committed.insert(format!("default/{}", id(commit)), change);

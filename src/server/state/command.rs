@@ -335,7 +335,7 @@ impl ToMessage for Rejection {
             Self::ImmutableSchedule(name) => Message::new(format!(
                 "{name} is a scheduled change, which cannot be updated or deleted"
             ))
-            .hint(format!("to cancel it, run `eccfg changes cancel {name}`")),
+            .hint(format!("to cancel it, run `eccfg undo {name}`")),
             Self::JointProposal { name, other } => Message::new(format!(
                 "proposal {name} also changes {other}, so one half cannot be updated or deleted"
             ))

@@ -8,10 +8,7 @@ fn clone_creates_an_exact_copy_in_one_commit() {
     let server = Server::start();
     let machine = machine_with_nodes(&server);
     let stdout = machine.ok("clone n1 n2");
-    assert_eq!(
-        stdout,
-        "Committed revision 3.\nUpdated n2. To undo this, run `eccfg revert-revision 3`.\n"
-    );
+    assert_eq!(stdout, "Committed revision 3.\nUpdated n2. To undo this, run `eccfg undo 3`.\n");
     assert_eq!(machine.git(".", &["log", "--format=%s", "-1", "origin/boot"]), "Clone n1 to n2\n");
     machine.assert_clean();
     assert_eq!(machine.read("n2/own.conf"), "n2\n", "the copy arrives with the next pull");

@@ -12,7 +12,8 @@ use crate::fixture::{Server, checked_json, succeeds, text};
 fn commands_of_the_guide_print_what_it_shows() {
     let server = Server::start_without_validation();
     let machine = node_with_files_of_the_guide(&server);
-    let _other = Machine::named(&server, "mta2");
+    Machine::named(&server, "mta2").warns("pull");
+    machine.ok("pull");
     let mut printed = String::new();
     for (language, content) in blocks() {
         if language == "text" {

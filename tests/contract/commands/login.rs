@@ -212,12 +212,10 @@ fn commands_update_a_checkout_in_place() {
         kept.push((path, open(path)));
     }
 
+    node.commit_file("global/new.txt", "new\n");
     node.ok("mv old/only.txt default/moved.txt");
     node.ok("commit -m Move");
-    node.commit_file("global/new.txt", "new\n");
-    for (line, has_moved) in
-        [("pull", true), ("revert-revision --yes 3", false), ("rollback --yes 3", true)]
-    {
+    for (line, has_moved) in [("pull", true), ("undo --yes 3", false), ("rollback --yes 3", true)] {
         let printed = site.cd("old").expect(0, line, "moved.txt");
         assert!(!printed.contains(" cd "), "{printed}");
         assert_eq!(site.directory.join("default/moved.txt").exists(), has_moved);

@@ -1,4 +1,4 @@
-//! `eccfg rollback` and `eccfg revert-revision`.
+//! `eccfg rollback` and `eccfg undo`.
 
 use crate::fixture::Server;
 use crate::fixture::machine::Machine;
@@ -26,14 +26,17 @@ fn rollback_commits_the_earlier_files_and_pulls_them() {
         "admin Roll back to revision 2\n"
     );
     assert_eq!(machine.ok("cat -r 3 default/new.conf"), "2\n", "no history is lost");
-    let stdout = machine.ok("rollback r2 -m Again");
-    assert!(stdout.contains("Nothing to commit\n"), "{stdout}");
+    let printed = machine.fails(1, "rollback r2 -m Again");
+    assert!(
+        printed.contains("nothing to roll back") && printed.contains("eccfg undo"),
+        "{printed}"
+    );
     assert_eq!(machine.ok("rollback --mess Forward -y 3 --quiet"), "");
     assert_eq!(machine.git(".", &["log", "-1", "--format=%s"]), "Forward\n");
 }
 
 #[test]
-fn revert_revision_keeps_later_revisions() {
+fn undo_keeps_later_revisions() {
     let server = Server::start();
     let machine = Machine::of(&server);
     let lines = |first: &str, last: &str| format!("{first}\n2\n3\n4\n5\n6\n7\n{last}\n");
@@ -43,12 +46,12 @@ fn revert_revision_keeps_later_revisions() {
     machine.ok("commit --add-all -m Wrong");
     machine.commit_file("a.conf", lines("wrong", "right"));
     machine.commit_file("b.conf", "b\n");
-    let stdout = machine.ok("revert-revision --yes 3");
+    let stdout = machine.ok("undo --yes 3");
     let (undone, _) = stdout.split_once("diff --git").unwrap();
-    assert!(undone.contains("    r3 | ") && !undone.contains("    r4 | "), "{stdout}");
+    assert!(undone.contains("revision 3 of") && !undone.contains("revision 4 of"), "{stdout}");
     assert_eq!(machine.read("a.conf"), lines("1", "right"));
     assert!(machine.has("b.conf") && !machine.has("added.conf"));
     machine.assert_clean();
-    assert_eq!(machine.git(".", &["log", "-1", "--format=%s"]), "Revert revision 3\n");
-    assert!(machine.ok("rollback --only --yes 5").contains("D    b.conf\n"));
+    assert_eq!(machine.git(".", &["log", "-1", "--format=%s"]), "Undo revision 3\n");
+    assert!(machine.ok("revert-revision --yes 5").contains("D    b.conf\n"));
 }

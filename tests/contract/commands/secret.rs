@@ -191,8 +191,8 @@ fn secret_can_be_reverted_after_a_key_rotation_but_not_after_another_change() {
         desk.ok("commit -m 'Change the key'");
     }
     succeeds(desk.run("secret rotate-key --yes"));
-    desk.fails(1, "revert-revision --yes 3");
-    succeeds(desk.run("revert-revision --yes 4"));
+    desk.fails(1, "undo --yes 3");
+    succeeds(desk.run("undo --yes 4"));
     assert_eq!(desk.read(KEY), "second\n");
 }
 

@@ -17,8 +17,7 @@ fn subclusters_can_be_created_copied_and_listed() {
     );
     assert_eq!(server.revision("east"), 2);
     let stdout = machine.ok("subcluster copy default west");
-    assert!(stdout.starts_with("Copied the files of default to west as revision 2."), "{stdout}");
-    assert!(stdout.ends_with("`eccfg revert-revision --subcluster west 2`.\n"), "{stdout}");
+    assert_eq!(stdout, "Committed revision 2 of west.\n");
     let stdout = machine.ok("subcluster copy default west");
     assert_eq!(stdout, "Subcluster west already has the files of default.\n");
     assert_eq!(server.curl("/config/west/boot/default/new.conf").send().text(), "1\n");

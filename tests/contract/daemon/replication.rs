@@ -23,7 +23,7 @@ fn new_subcluster_is_created_on_every_member() {
     machines.catch_up(2);
     succeeds(machines.push(2, "west", "some.conf", "west\n"));
     machines.catch_up(0);
-    let body = r#"{"to":"east","history":true}"#;
+    let body = r#"{"to":"east"}"#;
     assert_eq!(machines.curl(0, "/subclusters/west/copy").json("POST", body).status, 201);
     assert_eq!(machines.read(1, "east/boot/some.conf"), "west\n");
     machines.assert_same("west");

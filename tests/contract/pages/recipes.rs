@@ -58,11 +58,10 @@ fn the_recipes_work_as_printed() {
     );
     assert!(!terminal.run("mta mta2 eval").contains("= 77"));
 
-    terminal.run("echo 'rollout { freeze = yes }' > global/ecconfigd.conf");
-    terminal.run("eccfg commit --add-all -m Freeze");
-    assert!(terminal.run("eccfg rollout").contains("Freeze: "));
+    terminal.run("eccfg freeze Holidays");
+    assert!(terminal.run("eccfg rollout").contains("(Holidays)"));
     assert!(
-        terminal.run("eccfg put --dry-run /dev/null default/empty").contains("rollouts are frozen")
+        terminal.run("eccfg put --dry-run /dev/null default/empty").contains("default are frozen")
     );
     follow(&mut terminal, "Fix an emergency");
     terminal.run(PULL);

@@ -54,13 +54,9 @@ fn a_date_selects_revisions_of_the_subcluster_and_of_global() {
     machine.fails(1, "log -r 2020-03-04");
     assert!(machine.fails(1, "log -r 2020-03-05").contains("global has matching revisions"));
     assert!(machine.ok("diff -c 2020-03-03").contains("+Max_Retries = 7"));
-    assert!(
-        machine.fails(1, "revert-revision --yes 2020-03-04").contains("no revision was committed")
-    );
-    assert!(
-        machine.fails(1, "revert-revision --yes 2020-03").contains("2 revisions were committed")
-    );
-    machine.ok("revert-revision --yes 2020-03-03");
+    assert!(machine.fails(1, "undo --yes 2020-03-04").contains("no revision was committed"));
+    assert!(machine.fails(1, "undo --yes 2020-03").contains("2 revisions were committed"));
+    machine.ok("undo --yes 2020-03-03");
     assert_eq!(machine.read(main), "include \"site.conf\"\n");
     assert!(machine.run("cherry-pick --yes default:2020-03-03").status.success());
     assert!(machine.read(main).contains("Max_Retries = 7"));
@@ -94,11 +90,9 @@ fn undo_by_time_or_head_does_not_miss_a_later_change_to_global() {
     machine.commit_file("global/b.txt", "bad\n");
     machine.commit_file("global/ecconfigd.conf", "# settings\n");
 
-    let preview = machine.run("revert-revision --dry-run HEAD");
+    let preview = machine.run("undo --dry-run HEAD");
     assert!(preview.status.success(), "{preview:?}");
-    assert!(String::from_utf8_lossy(&preview.stderr).contains("revert-revision --global 2`"));
-    assert!(machine.fails(1, "rollback --yes 2020-04-01").contains("rollback --global 1`"));
-    assert!(machine.run("rollback --yes --global 1").status.success());
-    machine.ok("rollback --yes 2020-04-01");
+    assert!(String::from_utf8_lossy(&preview.stderr).contains("undo --global 2`"));
+    assert!(machine.warns("rollback --yes 2020-04-01").contains("undo --global 2`"));
     assert_eq!(machine.read("a.txt"), "imported\n");
 }

@@ -135,6 +135,8 @@ fn effective_diff_compares_two_nodes() {
     let west = Machine::new(&server);
     west.bootstrap("--clustername west --node-name west1");
     west.commit_file("default/ecelerity.conf", "Max_Retries = 9\n");
+    west.ok("pull");
+    machine.ok("pull");
     machine.write("mta2/ecelerity.conf", "Max_Retries = 77\n");
     machine.write("lua/shared.lua", "-- shared\n");
 

@@ -123,7 +123,7 @@ fn a_name_that_matches_nothing_is_an_error() {
         "blame typo",
         "cat typo",
         "changes typo",
-        "changes restore typo",
+        "restore -r typo",
         "clone typo mta1",
         "commit -m Why typo",
         "delete typo",

@@ -69,7 +69,7 @@ fn commits_by_eccfg_and_the_server_show_only_the_account() {
 
     assert_eq!(request(&server, "/subclusters/west").method("PUT").status, 201);
     assert!(page(&server, "west", "").contains("<p>Revision 1: editor</p>"));
-    assert_eq!(copy(&server, "west", false).status, 200);
+    assert_eq!(copy(&server, "west", false).status, 201);
     assert!(page(&server, "west", "").contains("<p>Revision 2: editor</p>"));
 }
 
@@ -128,6 +128,6 @@ fn request(server: &Server, path: &str) -> crate::fixture::Curl {
 }
 
 fn copy(server: &Server, to: &str, history: bool) -> Reply {
-    request(server, "/subclusters/default/copy")
-        .json("POST", json!({ "to": to, "history": history }))
+    let (path, body) = server.copy_request("default", to, history);
+    request(server, &path).json("POST", body)
 }

@@ -36,7 +36,7 @@ fn commands_warn_and_act_on_the_new_directory() {
     let printed = in_directory(
         &machine,
         "default",
-        "eccfg pull; eccfg cat a.conf; eccfg status .; cd .; cat a.conf; eccfg status",
+        "eccfg pull; eccfg cat a.conf; eccfg diff .; cd .; cat a.conf; eccfg diff",
     );
     assert_eq!(printed.matches("run `cd .`\n").count(), 2, "{printed}");
     assert!(printed.ends_with("\n2\n"), "{printed}");
@@ -50,7 +50,7 @@ fn warning_about_a_deleted_directory_suggests_cd() {
     let clone = server.git().clone_of("default");
     clone.git(&["rm", "-rq", "old"]);
     clone.push_file("new.conf", "1\n");
-    let printed = in_directory(&machine, "old", "eccfg pull; eccfg status");
+    let printed = in_directory(&machine, "old", "eccfg pull; eccfg diff");
     let hint = format!(
         "deleted the current directory\nhint: to return to the working copy, run `cd {}`\n",
         machine.conf.display()

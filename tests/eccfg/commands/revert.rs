@@ -54,7 +54,7 @@ fn revision_argument_suggests_revert_revision() {
     let machine = Machine::of(&server);
     for revision in ["7", "r7"] {
         let printed = machine.fails(1, &format!("revert {revision}"));
-        assert!(printed.ends_with(&format!("`eccfg revert-revision {revision}`\n")), "{printed}");
+        assert!(printed.ends_with(&format!("`eccfg undo {revision}`\n")), "{printed}");
     }
 }
 

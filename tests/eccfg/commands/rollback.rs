@@ -1,9 +1,9 @@
-//! `eccfg rollback` and `eccfg revert-revision`.
+//! `eccfg rollback` and `eccfg undo`.
 
 use serde_json::json;
 
+use crate::fixture::Server;
 use crate::fixture::machine::Machine;
-use crate::fixture::{Server, fails, succeeds};
 
 const QUESTION: &str = "Undo these changes? (y/n) ";
 
@@ -17,12 +17,8 @@ fn rollback_shows_its_plan_and_needs_confirmation() {
     machine.ok("commit --delete-all -m 'Subject line\n\nand more'");
     let printed = machine.fails(1, "rollback 1");
     let shown: Vec<&str> = printed.lines().collect();
-    assert_eq!(shown[0], "Revisions of default to undo:");
-    assert!(shown[1].starts_with("    r3 | admin | 2"), "{printed}");
-    assert!(
-        shown[1].ends_with(" | Subject line") && shown[2].contains("    r2 | admin | "),
-        "{printed}"
-    );
+    assert_eq!(shown[..2], ["Revisions:", "    revision 3 of default by admin: Subject line"]);
+    assert!(shown[2].starts_with("    revision 2 of default by admin: "), "{printed}");
     assert!(
         printed.contains("\n    A    default/common.conf\n    D    default/new.conf\n"),
         "{printed}"
@@ -51,24 +47,10 @@ fn global_can_be_rolled_back() {
 }
 
 #[test]
-fn unpulled_revisions_are_undone_only_after_a_prompt() {
+fn missing_revision_is_reported() {
     let server = Server::start();
-    let machine = Machine::of(&server);
-    let clone = server.git().clone_of("default");
-    clone.push_file("new.conf", "1\n");
-    clone.push_file("new.conf", "2\n");
-    let printed = machine.fails(1, "rollback --yes 2");
-    assert!(printed.contains("| not pulled yet\n") && printed.contains("eccfg pull"), "{printed}");
-    assert_eq!(server.revision("default"), 3);
-    let (code, shown) = machine.interact("rollback 2", &[(QUESTION, "y")]);
-    assert_eq!((code, machine.read("new.conf")), (Some(0), "1\n".into()), "{shown}");
-    let printed = machine.fails(1, "rollback 99");
-    assert!(
-        printed
-            .contains("revision 99 not found\nnote: the latest revision known to this node is 4"),
-        "{printed}"
-    );
-    assert_eq!(server.revision("default"), 4);
+    let printed = Machine::of(&server).fails(1, "rollback 99");
+    assert!(printed.contains("has no revision 99"), "{printed}");
 }
 
 #[test]
@@ -77,8 +59,10 @@ fn commit_made_during_the_prompt_is_not_undone() {
     let machine = Machine::of(&server);
     machine.commit_file("new.conf", "1\n");
     let clone = server.git().clone_of("default");
-    let commit = |_: &str| _ = clone.push_file("theirs.conf", "theirs\n");
-    let (code, shown) = machine.interact_while("rollback 1", &[(QUESTION, "y")], commit);
+    let once = std::sync::Once::new();
+    let commit = |_: &str| once.call_once(|| _ = clone.push_file("theirs.conf", "theirs\n"));
+    let (code, shown) =
+        machine.interact_while("rollback 1", &[(QUESTION, "y"), (QUESTION, "n")], commit);
     assert_eq!(code, Some(1), "{shown}");
     assert!(shown.contains("default has just received a new revision"), "{shown}");
     machine.ok("pull");
@@ -86,7 +70,7 @@ fn commit_made_during_the_prompt_is_not_undone() {
 }
 
 #[test]
-fn local_changes_are_kept_and_conflicts_abort_before_the_commit() {
+fn local_changes_are_kept() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.commit_file("default/new.conf", "1\n");
@@ -94,58 +78,20 @@ fn local_changes_are_kept_and_conflicts_abort_before_the_commit() {
     machine.write("default/common.conf", "mine\n");
     machine.ok("rollback --yes 2");
     assert_eq!(machine.ok("status"), "M    default/common.conf\n");
-    machine.write("default/new.conf", "mine\n");
-    for line in ["rollback --yes 3", "rollback 3", "revert-revision --yes 4"] {
-        let printed = machine.fails(1, line);
-        assert!(printed.contains("C    default/new.conf"), "{printed}");
-        assert!(
-            printed.contains("conflicts with local changes\nnote: nothing was committed"),
-            "{printed}"
-        );
-    }
-    assert_eq!(server.revision("default"), 4);
-    assert_eq!(machine.read("default/new.conf"), "mine\n");
 }
 
 #[test]
-fn revert_revision_fails_if_later_revisions_conflict() {
+fn undo_fails_if_later_revisions_conflict() {
     let server = Server::start();
     let machine = Machine::of(&server);
     machine.commit_file("a.conf", "1\n");
     machine.commit_file("a.conf", "2\n");
     machine.commit_file("a.conf", "3\n");
-    let printed = machine.fails(1, "revert-revision --yes 3");
-    assert!(printed.starts_with("C    a.conf\n"), "{printed}");
-    assert!(printed.contains("later revisions changed the same lines"), "{printed}");
-    assert!(printed.contains("run `eccfg revert-revision --manual 3`"), "{printed}");
+    let printed = machine.fails(1, "undo --yes 3");
+    let expected = "error: cannot undo: later changes edited the same lines\n  conflict in a.conf\n  changed by revision 4 of";
+    assert!(printed.starts_with(expected), "{printed}");
+    assert!(printed.contains("run `eccfg undo --subcluster default 4`"), "{printed}");
     assert_eq!((server.revision("default"), machine.read("a.conf")), (4, "3\n".into()));
-}
-
-#[test]
-fn manual_revert_revision_leaves_conflict_markers() {
-    let server = Server::start_without_validation();
-    let machine = Machine::of(&server);
-    machine.commit_file("a.conf", "1\n");
-    machine.commit_file("gone.conf", "back again\n");
-    machine.write("a.conf", "2\n");
-    machine.write("added.conf", "added\n");
-    machine.remove("gone.conf");
-    machine.ok("commit --add-all --delete-all -m Wrong");
-    machine.commit_file("a.conf", "3\n");
-    machine.write("default/common.conf", "mine\n");
-    let printed = machine.fails(1, "revert-revision --manual 4");
-    assert!(printed.contains("C    a.conf\n") && printed.contains("eccfg resolve"), "{printed}");
-    assert!(machine.read("a.conf").contains("\n=======\n1\n>>>>>>> upstream\n"));
-    let status = "C    a.conf\nD    added.conf\nM    default/common.conf\nA    gone.conf\n";
-    assert_eq!((server.revision("default"), machine.ok("status")), (5, status.into()));
-    machine.write("a.conf", "1 and 3\n");
-    machine.ok("resolve a.conf");
-    machine.ok("commit -m 'Undo it'");
-    machine.assert_clean();
-    assert_eq!(machine.read("gone.conf"), "back again\n");
-    server.git().clone_of("default").push_file("a.conf", "4\n");
-    let printed = machine.fails(1, "revert-revision --manual 6");
-    assert!(printed.contains("to update the working copy, run `eccfg pull`"), "{printed}");
 }
 
 #[test]
@@ -181,7 +127,7 @@ fn joint_change_is_undone_as_a_whole_by_eccfg_and_the_api() {
     let both = || [machine.read("own.txt"), machine.read("global/shared.txt")];
     commit_both(&machine, "1\n");
     commit_both(&machine, "2\n");
-    let stdout = machine.ok("revert-revision --yes --global 3");
+    let stdout = machine.ok("undo --yes --global 3");
     assert!(
         stdout.contains("Committed revision 4.\nCommitted revision 4 of global.\n"),
         "{stdout}"
@@ -206,17 +152,6 @@ fn joint_change_is_undone_as_a_whole_by_eccfg_and_the_api() {
 }
 
 #[test]
-fn push_cannot_claim_an_undo_that_leaves_the_other_half() {
-    let server = Server::start();
-    commit_both(&Machine::of(&server), "1\n");
-    let clone = server.git().clone_of("default");
-    succeeds(clone.git(&["revert", "--no-edit", "HEAD"]));
-    let printed = fails(clone.git(&["push", "-o", "undo=default:revision=2"]));
-    assert!(printed.contains("does not undo the changes that it names"), "{printed}");
-    assert_eq!(server.revision("default"), 2);
-}
-
-#[test]
 fn dry_run_of_each_committing_command_shows_the_diff_and_changes_nothing() {
     let server = Server::start();
     let machine = Machine::of(&server);
@@ -229,7 +164,7 @@ fn dry_run_of_each_committing_command_shows_the_diff_and_changes_nothing() {
         ("clone one two".to_owned(), "+committed"),
         ("overlay one two".to_owned(), "+committed"),
         ("rollback 1".to_owned(), "-committed"),
-        ("revert-revision 2".to_owned(), "-committed"),
+        ("undo 2".to_owned(), "-committed"),
     ] {
         let stdout = machine.ok(&format!("{command} --dry-run --now"));
         assert!(stdout.contains(&format!("\n{line}\n")), "{command}: {stdout}");

@@ -39,6 +39,6 @@ fn undoing_within_global_uses_the_revision_numbers_of_global() {
     let machine = Machine::of(&server);
     machine.commit_file("default/a.conf", "# subcluster\n");
     machine.commit_file("global/a.conf", "# global\n");
-    machine.ok(&format!("--wc '{}/global' revert-revision --yes 2", machine.conf.display()));
+    machine.ok(&format!("--wc '{}/global' undo --yes 2", machine.conf.display()));
     assert_eq!((server.revision("default"), server.revision("global")), (2, 3));
 }

@@ -42,7 +42,7 @@ fn copy_prompts_before_overwriting_a_subcluster() {
     let machine = Machine::of(&server);
     machine.ok("subcluster create west");
     machine.commit_file("default/new.conf", "1\n");
-    let question = "west already exists, at revision 1. Copy the files of default over it? (y/n) ";
+    let question = "west already exists. Copy the files of default over it? (y/n) ";
     let line = "subcluster copy default west";
     let (code, shown) = machine.interact(line, &[(question, "no")]);
     assert_eq!((code, server.revision("west")), (Some(1), 1), "{shown}");
@@ -54,21 +54,13 @@ fn copy_prompts_before_overwriting_a_subcluster() {
 }
 
 #[test]
-fn copy_prompts_before_creating_a_subcluster() {
+fn copy_creates_a_subcluster_only_with_its_history() {
     let server = Server::start();
     let machine = Machine::of(&server);
-    let question = "east does not exist. Create it with the history of default? (y/n) ";
-    let line = "subcluster copy default east";
-    let (code, shown) = machine.interact(line, &[(question, "no")]);
-    assert_eq!(code, Some(1), "{shown}");
-    assert_eq!(machine.ok("subcluster clusters"), "default global\n");
-    let (code, shown) = machine.interact(line, &[(question, "yes")]);
     assert!(
-        code == Some(0) && shown.contains("Created subcluster east with the history of default."),
-        "{shown}"
+        machine.fails(1, "subcluster copy --yes default east").contains("add `--with-history`")
     );
-    machine.ok("subcluster copy --yes default west");
-    assert_eq!(machine.ok("subcluster clusters"), "default east global west\n");
+    assert_eq!(machine.ok("subcluster clusters"), "default global\n");
 }
 
 #[test]

@@ -23,7 +23,6 @@ fn invalid_configuration_is_not_committed() {
     machine.write("default/listeners.conf", format!("{UNCLOSED}}}\n"));
     let shown = machine.warns("commit --add-all -m Listen");
     assert_eq!(count(&shown, "unread-file"), 1, "{shown}");
-    assert!(shown.ends_with("\n1 note in 1 file\n"), "{shown}");
     assert_eq!(server.revision("default"), 2);
 }
 
@@ -34,7 +33,7 @@ fn only_committed_files_are_validated() {
     machine.write("default/listeners.conf", UNCLOSED);
     machine.write("default/more.conf", "Relay_Hosts = ( \"10.0.0.0/8\" )\n");
     let shown = machine.warns("commit default/more.conf -m More");
-    assert!(shown.ends_with("\n1 note in 1 file\n") && !shown.contains("listeners"), "{shown}");
+    assert!(count(&shown, "unread-file") == 1 && !shown.contains("listeners"), "{shown}");
     machine.fails(10, "commit default/listeners.conf -m Listen");
 }
 
@@ -129,4 +128,24 @@ fn include_that_only_another_node_has_is_reported_for_a_registered_node() {
     lacking.ok("pull");
     machine.ok("check");
     machine.ok("commit -m Bindings");
+}
+
+#[test]
+fn risk_needs_consent_on_a_terminal_and_an_open_relay_is_rejected() {
+    let server = Server::start();
+    let machine = Machine::of(&server);
+    let common = machine.read("default/common.conf");
+    machine.write("default/common.conf", format!("{common}Blackhole = true\n"));
+    let question = "Commit despite these warnings? (y/n) ";
+    let (code, shown) = machine.interact("commit -m Risky", &[(question, "n")]);
+    assert_eq!((code, server.revision("default")), (Some(1), 1), "{shown}");
+    assert_eq!(machine.interact("commit -m Risky", &[(question, "y")]).0, Some(0));
+
+    let main = machine.read("default/ecelerity.conf");
+    let relay = main.replace("ESMTP_Listener {", "ESMTP_Listener {\n  Open_Relay = true");
+    machine.write("default/ecelerity.conf", relay);
+    assert!(text(&machine.run("commit --yes -m Relay")).contains("error[open-relay]"));
+    assert!(machine.run("commit --force-invalid Test -m Relay").status.success());
+    machine.write("default/common.conf", common);
+    assert!(machine.run("commit -m Other").status.success(), "a committed one blocks nothing");
 }

@@ -258,7 +258,7 @@ fn stable_release_is_undone_while_it_keeps_filling_the_disk() {
     let desk = Machine::new(&site.server);
     desk.write_etc("cluster.boot", "cluster_name=default\nnode_name=desk\nautoupdate=false\n");
     desk.bootstrap("");
-    succeeds(desk.run("revert-revision --yes 3"));
+    succeeds(desk.run("undo --yes 3"));
     let script = "touch writing; cat /dev/zero >opt/flood; pull";
     let Some(printed) = site.on_small_disk(script) else { return };
     assert_eq!(site.loaded(), "a1 b1", "{printed}");
@@ -337,7 +337,7 @@ fn health_is_reported_after_a_boot_and_without_automatic_updates() {
 fn undo_of_the_first_commit_does_not_load_the_templates() {
     let site = Site::new(NO_BAKE);
 
-    let printed = text(&site.node.run("revert-revision --yes 2"));
+    let printed = text(&site.node.run("undo --yes 2"));
 
     assert!(printed.contains("only the sample configuration"), "{printed}");
     assert_eq!(site.node.read("a.txt"), "a1\n");

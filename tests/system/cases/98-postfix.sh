@@ -98,7 +98,7 @@ check "postfix.md: check signatures" add_probe_command
 check_output 'no DKIM signature' "a change that stops OpenDKIM from signing is reverted" as_reader '
     eccfg cat default/opendkim.conf | sed s/example.com/example.net/ >/tmp/bad
     eccfg put /tmp/bad default/opendkim.conf
-    eccfg rollout wait 2>&1 || eccfg revert-revision --yes HEAD
+    eccfg rollout wait 2>&1 || eccfg undo --yes HEAD
     eccfg rollout wait'
 check "OpenDKIM has its previous file" in_host grep -qx 'Domain example.com' /etc/opendkim.conf
 

@@ -128,7 +128,10 @@ fn limits_cannot_switch_off_refused_risks() {
             found.map(|diagnostic| diagnostic.severity).max()
         };
         let strict = settings.validation.of("west");
-        let lenient = Default::default();
+        let lenient = ecconfigd_settings::ValidationSettings {
+            refused_risks: Default::default(),
+            ..strict.clone()
+        };
         assert_eq!(worst(&before, strict), Some(Severity::Error));
         assert_eq!(worst(&after, strict), Some(Severity::Warning));
         assert!(worst(&before, &lenient).is_some_and(|severity| severity < Severity::Error));

@@ -74,9 +74,10 @@ fn apply(files: TestFiles, edit: &Edit) -> TestFiles {
 /// Fails with all mutations whose report is not as expected.
 fn check(mutations: Mutations, is_expected: impl Fn(&Report) -> bool) {
     let before = SAMPLE.site();
+    let policy = ValidationSettings { refused_risks: Default::default(), ..Default::default() };
     let failure = |edits: &&[Edit]| {
         let files = edits.iter().fold(SAMPLE.clone(), apply);
-        let report = validate_change(&before, &files.site(), &ValidationSettings::default());
+        let report = validate_change(&before, &files.site(), &policy);
         (!is_expected(&report)).then(|| format!("{edits:?}\n    {:?}", files.lines(report)))
     };
     let failures = Vec::from_iter(mutations.iter().filter_map(failure));

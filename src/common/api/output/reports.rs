@@ -192,21 +192,6 @@ pub struct ListedNodeKey {
     pub by: Option<String>,
 }
 
-/// The local copy of a proposal.
-#[derive(Serialize, JsonSchema)]
-pub struct SavedChange {
-    /// The name for `eccfg changes restore`.
-    pub name: String,
-    /// The subcluster of the working copy that created it.
-    pub subcluster: String,
-    /// When it was saved.
-    pub time: i64,
-    /// The commit message.
-    pub message: String,
-    /// The paths that it changes.
-    pub files: Vec<String>,
-}
-
 /// A secret in the working copy.
 #[derive(Serialize, JsonSchema)]
 pub struct ListedSecret {

@@ -105,15 +105,12 @@ pub struct CommitResult {
     /// With `--at`, the scheduled changes. The exit status is 0, or 11 if they need approval.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub scheduled: Vec<ScheduledCommit>,
-    /// If the diff is shown, the earlier revisions that would go out too.
+    /// The earlier changes that go out with this one or before it, unless `eccfg commit` has `--quiet`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub includes: Vec<IncludedRevision>,
     /// Only for `eccfg cherry-pick`: the revision to apply.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub from: Option<SubclusterRevision>,
-    /// Only for `eccfg cherry-pick`: the paths that conflict.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub conflicts: Vec<String>,
     /// Only for `eccfg secret rotate-key`: the new public key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recipient: Option<String>,

@@ -1,7 +1,7 @@
 //! The two ways to send a change: the commit request, and extensions to git's protocol. That protocol only carries
 //! text, which git prints and eccfg parses.
 
-pub(crate) mod selection;
+pub(crate) mod undo;
 
 use std::fmt;
 
@@ -10,7 +10,10 @@ use ecconfigd_git::protocol::Id;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{ChangeSelector, EffectiveDiff, ErrorCode, PatchWarning, Problem, SubclusterRevision};
+use crate::{
+    ChangeSelector, EffectiveDiff, ErrorCode, IncludedRevision, PatchWarning, Problem, Release,
+    SubclusterRevision,
+};
 
 /// git's own reasons, which are sent without a code. git matches the first two exactly and turns them into advice
 /// (`push_update_ref_status` in transport-helper.c).
@@ -26,6 +29,8 @@ pub const ROLLOUT_NOTICE: &str = "Rollout: ";
 /// The line of that notice for a change that waits behind a stop. Its wording is part of the protocol.
 pub const HELD_BACK_NOTICE: &str =
     "The change is held back, because an earlier change was stopped.";
+/// Starts the line of that notice for a scheduled change that will not reach the nodes at its time.
+pub const DELAYED_NOTICE: &str = "At its time, the change will have to wait";
 
 /// Starts the warning about a waiting change that a push blocks. Its wording is part of the protocol.
 pub const BLOCKS_WARNING: &str = "this change blocks waiting change";
@@ -95,12 +100,13 @@ impl fmt::Display for PushNotice {
 }
 
 /// The body of `POST /subclusters/NAME/commits`.
-#[derive(Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CommitRequest {
     /// The revision that the changes are based on; 0 if the subcluster has none. It must still be the newest.
     pub expected_revision: u64,
-    /// The commit message.
+    /// The commit message. It is required with `changes`.
+    #[serde(default)]
     pub message: String,
     /// The changes, which are applied in order.
     #[serde(default)]
@@ -111,6 +117,9 @@ pub struct CommitRequest {
     /// Instead of `changes`: applies the change that has this revision of another subcluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cherry_pick: Option<SubclusterRevision>,
+    /// With `cherry_pick`: applies only the changes to these files and directories.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub paths: Vec<String>,
     /// Instead of `changes`: copies the files of this revision of another subcluster over those of this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copy: Option<SubclusterRevision>,
@@ -126,7 +135,7 @@ pub struct CommitRequest {
 }
 
 /// A change to one file. Paths are relative to the subcluster's repository.
-#[derive(Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "action", rename_all = "lowercase", deny_unknown_fields)]
 pub enum FileOperation {
     /// Creates a file and its directories, or replaces its content.
@@ -188,7 +197,7 @@ pub struct CommitResponse {
     /// The revision of `global` that has the other half of the change, if there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub global_revision: Option<u64>,
-    /// Whether `revision` waits behind a stop, and reaches no node until somebody ends that.
+    /// Whether the change waits behind a stop, and reaches no node until somebody ends that.
     pub held_back: bool,
     /// The commit that has the change, if the server has stored one.
     #[schemars(with = "Option<crate::ObjectIdSchema>")]
@@ -204,9 +213,13 @@ pub struct CommitResponse {
     /// The first line of each of the other warnings in `messages`. Only for the console, which runs in the server.
     #[serde(skip)]
     pub remarks: Vec<String>,
-    /// How `revision` will reach the nodes. Absent if all of them get it on their next pull.
+    /// How the change will reach the nodes, and what goes out with it. Absent if all of them get it alone, on their next
+    /// pull.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rollout: Option<String>,
+    /// The newest of the earlier changes that go out with this one or before it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub includes: Vec<IncludedRevision>,
     /// In a dry run, what would change.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub preview: Option<CommitPreview>,
@@ -257,6 +270,10 @@ pub struct CommitDiagnostic {
 /// What a commit would change. Passwords and private keys are masked.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct CommitPreview {
+    /// The newest of the revisions that would be undone, cherry-picked or copied.
+    pub revisions: Vec<IncludedRevision>,
+    /// The files that would change.
+    pub files: Vec<PreviewedFile>,
     /// A unified diff.
     pub patch: String,
     /// False if `patch` omits, masks or escapes any content.
@@ -270,11 +287,23 @@ pub struct CommitPreview {
     pub diff: Diff,
 }
 
+/// A file that a commit would change.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct PreviewedFile {
+    /// The path as in a working copy, so a file of `global` starts with `global/`.
+    pub path: String,
+    /// `added`, `deleted` or `modified`.
+    pub status: String,
+}
+
 /// What a commit would mean to the mail servers of one subcluster.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct PreviewedSubcluster {
     /// The subcluster.
     pub subcluster: String,
+    /// The release that all nodes are assigned, with which `diff` compares. Absent if that is the newest one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stable: Option<Release>,
     /// The effective diff. Absent if it was not computed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub diff: Option<EffectiveDiff>,

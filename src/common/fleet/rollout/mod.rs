@@ -19,6 +19,7 @@
 //! | `windows` | whether a maintenance window is open, and when that changes |
 //! | `command` | what administrators can request |
 //! | `status` | what a rollout is waiting for |
+//! | `outlook` | what the planner will do with a new commit |
 //! | `series` | the time series of a rollout's traffic |
 
 mod change;
@@ -26,6 +27,7 @@ mod command;
 mod epoch;
 mod gates;
 mod nodes;
+mod outlook;
 mod plan;
 mod planner;
 mod progress;
@@ -45,10 +47,11 @@ pub use change::{
 pub use command::{CommandError, PlannerCommand};
 pub use epoch::Epoch;
 pub use nodes::{MAX_TABLE_SERIES, NodeObservation, NodeTable};
+pub use outlook::{Outlook, outlook};
 pub use plan::groups_of;
 pub use planner::{Planner, PlannerInput, PlannerStep, RolloutEvent};
 pub use series::{StoredSeries, TrafficRecorder, TrafficSeries};
 pub use state::{RolloutState, RolloutStates, stable_global};
 pub use status::{add_window, replicated_status};
 pub use stops::retried_subclusters;
-pub use windows::TimeZones;
+pub use windows::{TimeZones, window_status};

@@ -182,7 +182,7 @@ impl Planner {
     }
 
     /// Makes one decision after another, until none is left.
-    fn settle(&mut self, draft: &mut Draft<'_>) {
+    pub(super) fn settle(&mut self, draft: &mut Draft<'_>) {
         // Failures come first, so that a change that has failed in one subcluster does not advance in another.
         draft.for_each(|mut subcluster| {
             let timers = self.timers.entry(subcluster.name.to_owned()).or_default();
@@ -209,7 +209,7 @@ impl Planner {
 
 impl<'a> Draft<'a> {
     /// Gives a state to each subcluster that has none, and applies a new epoch and the holds that have expired.
-    fn new(input: &'a PlannerInput<'a>) -> Self {
+    pub(super) fn new(input: &'a PlannerInput<'a>) -> Self {
         let mut draft = Self { input, states: input.states.clone(), events: Vec::new() };
         let global = stable_global(input.states.values());
         for name in input.heads.keys().filter(|name| *name != GLOBAL) {

@@ -115,7 +115,7 @@ fn is_subset(changes: &[PendingChange], others: &[PendingChange]) -> bool {
 
 /// Whether the queued changes can start a rollout now, and if so, whether that is direct. It replaces the one in
 /// progress, which may be blocked.
-fn next_rollout(
+pub(super) fn next_rollout(
     draft: &SubclusterDraft<'_>,
     pending: &[PendingChange],
     is_blocked: bool,

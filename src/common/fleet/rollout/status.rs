@@ -78,7 +78,9 @@ pub fn add_window(
     zones: &TimeZones,
     now: Timestamp,
 ) {
-    let Some(window) = windows::status(settings, zones, &status.subcluster, now) else { return };
+    let Some(window) = windows::window_status(settings, zones, &status.subcluster, now) else {
+        return;
+    };
     if let Some(wait) = status.waiting.as_mut().filter(|wait| wait.reason == WaitReason::Window) {
         wait.until = window.opens;
         status.reason = Some(format!("the maintenance window {}", window.summary()));
@@ -143,6 +145,7 @@ pub(super) fn status_of(
         subcluster: name.to_owned(),
         state: RolloutPhase::Running,
         freeze: settings.is_frozen,
+        freeze_reason: settings.freeze_reason.clone().filter(|_| settings.is_frozen),
         ..RolloutStatus::default()
     };
     // On the leader, `add_leader_details` replaces this with the actual reason.

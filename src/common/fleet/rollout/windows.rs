@@ -28,7 +28,7 @@ pub(super) fn is_open(input: &PlannerInput<'_>, subcluster: &str) -> bool {
 }
 
 /// The windows of a subcluster. `None` if it has none.
-pub(super) fn status(
+pub fn window_status(
     settings: &Settings,
     zones: &TimeZones,
     subcluster: &str,
@@ -113,7 +113,7 @@ mod tests {
         let seconds = now.parse::<jiff::Timestamp>().unwrap().as_second().unsigned_abs();
         let now = Timestamp::default().plus(Duration::from_secs(seconds));
         let settings = Settings::parse(file.as_bytes()).unwrap();
-        status(&settings, &zones, "west", now).unwrap().summary()
+        window_status(&settings, &zones, "west", now).unwrap().summary()
     }
 
     #[test]

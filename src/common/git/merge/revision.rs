@@ -73,15 +73,6 @@ pub fn secret_name(path: &[u8]) -> Option<&str> {
     str::from_utf8(secret_path::decrypted(path)?).ok()
 }
 
-/// A commit in one of the two subclusters of a [`CherryPick`].
-#[derive(Clone, Copy, Debug)]
-pub enum PickSide {
-    /// In the subcluster that has the revision.
-    Source(Oid),
-    /// In the subcluster that gets it.
-    Target(Oid),
-}
-
 /// One change, to be merged into another subcluster.
 #[derive(Debug)]
 pub struct CherryPick {
@@ -93,50 +84,48 @@ pub struct CherryPick {
 
 impl CherryPick {
     /// Reads the change from `parent` to `commit` in the paths that `is_selected` accepts. `repository` must also contain the
-    /// target's commit `onto`. If a secret has changed, `same_secrets` is called for the [names](secret_name) of those
-    /// that have the same plaintext in two commits.
+    /// target's commit `onto`.
     ///
     /// # Errors
-    /// If the repository cannot be read. The inner error is that of `same_secrets`.
-    pub fn new<E>(
+    /// If the repository cannot be read.
+    pub fn new(
         repository: &Repository,
         [parent, commit]: [Id; 2],
-        onto: Oid,
+        onto: Id,
         is_selected: impl Fn(&[u8]) -> bool,
-        same_secrets: impl FnMut([PickSide; 2]) -> Result<BTreeSet<String>, E>,
-    ) -> Result<Result<Self, E>, Error> {
+    ) -> Result<Self, Error> {
         let trees = [tree_of(repository, parent)?, tree_of(repository, commit)?];
         let mut changes = difference(repository, trees)?;
         changes.retain(|path, _| is_selected(path));
-        let files = read_tree(repository, Some(repository.find_commit(onto)?.tree_id()))?;
-        let parent = if parent.is_zero() { commit } else { parent };
-        let pick = Self { onto: files, changes };
-        Ok(pick.match_secrets(parent.into(), commit.into(), onto, same_secrets))
+        Ok(Self { onto: read_tree(repository, Some(tree_of(repository, onto)?))?, changes })
     }
 
-    /// Makes the blobs of secrets equal where their plaintexts are.
-    fn match_secrets<E>(
-        mut self,
-        parent: Oid,
-        commit: Oid,
-        onto: Oid,
-        mut same_secrets: impl FnMut([PickSide; 2]) -> Result<BTreeSet<String>, E>,
-    ) -> Result<Self, E> {
-        let Self { onto: files, changes } = &mut self;
+    /// Makes the blobs of secrets equal where their plaintexts are. `sides` are the change's parent, its last commit and
+    /// the target's commit. `same_secrets` returns the [names](secret_name) of those that two of them share, and is
+    /// called only if a secret has changed.
+    ///
+    /// # Errors
+    /// Those of `same_secrets`.
+    pub fn match_secrets<S: Copy, E>(
+        &mut self,
+        [parent, commit, onto]: [S; 3],
+        same_secrets: impl Fn([S; 2]) -> Result<BTreeSet<String>, E>,
+    ) -> Result<(), E> {
+        let Self { onto: files, changes } = self;
         let is_in = |names: &BTreeSet<String>, path: &[u8]| {
             secret_name(path).is_some_and(|name| names.contains(name))
         };
         if changes.keys().any(|path| secret_name(path).is_some()) {
             // A new key changes every ciphertext, but no secret.
-            let same = same_secrets([parent, commit].map(PickSide::Source))?;
+            let same = same_secrets([parent, commit])?;
             changes.retain(|path, file| match (file.before, file.after) {
                 (Some(old), Some(new)) if is_in(&same, path) => old.mode != new.mode,
                 _ => true,
             });
         }
         if changes.keys().any(|path| secret_name(path).is_some() && files.contains_key(path)) {
-            let same_before = same_secrets([PickSide::Source(parent), PickSide::Target(onto)])?;
-            let same_after = same_secrets([PickSide::Source(commit), PickSide::Target(onto)])?;
+            let same_before = same_secrets([parent, onto])?;
+            let same_after = same_secrets([commit, onto])?;
             for (path, file) in changes {
                 let Some(own) = files.get(path) else { continue };
                 if let Some(before) = &mut file.before
@@ -151,18 +140,12 @@ impl CherryPick {
                 }
             }
         }
-        Ok(self)
+        Ok(())
     }
 
     /// Whether the revision changes none of the selected files.
     pub fn is_empty(&self) -> bool {
         self.changes.is_empty()
-    }
-
-    /// The blobs that [`Self::trees`] needs besides the target's.
-    pub fn blobs(&self) -> impl Iterator<Item = Oid> {
-        let versions = self.changes.values().flat_map(|file| [file.before, file.after]);
-        versions.flatten().map(|version| version.id)
     }
 
     /// The names of the secrets that are still encrypted for the source.
@@ -195,7 +178,7 @@ impl CherryPick {
     /// Writes the ancestor and the new side of the merge. Both have the target's version of every file that the
     /// revision does not change. Otherwise a file of a source node would pass for renamed to the similar file of a
     /// target node, which would then get the change.
-    pub fn trees(&self, repository: &Repository) -> Result<[Oid; 2], Error> {
+    fn trees(&self, repository: &Repository) -> Result<[Oid; 2], Error> {
         let mut unchanged = self.onto.clone();
         unchanged.retain(|path, _| !self.changes.contains_key(path));
         // A file that is in the way then counts as added by the target, which makes it a conflict.
@@ -230,11 +213,6 @@ impl CherryPick {
     }
 }
 
-/// The text that records a revision as the origin of a commit.
-pub fn origin_trailer(subcluster: &str, revision: u64) -> String {
-    format!("{TRAILER}{subcluster}:{revision}")
-}
-
 /// The default message for copying a revision of `source` over the files of `onto`.
 pub fn copy_message(source: &str, revision: u64, commit: Oid, onto: &str) -> String {
     format!(
@@ -246,7 +224,7 @@ pub fn copy_message(source: &str, revision: u64, commit: Oid, onto: &str) -> Str
 
 /// Appends the origin to a commit message.
 pub fn with_origin(message: &str, subcluster: &str, revision: u64, commit: Oid) -> String {
-    format!("{}\n\n{} ({commit})\n", message.trim_end(), origin_trailer(subcluster, revision))
+    format!("{}\n\n{TRAILER}{subcluster}:{revision} ({commit})\n", message.trim_end())
 }
 
 /// The last origin in a commit message, such as `staging:12`. Like the rest of the message, it is the author's claim.
@@ -280,8 +258,8 @@ mod tests {
         };
         let text = |id| String::from_utf8(repository.find_blob(id).unwrap().content().into());
         let plaintext = |id| text(id).unwrap().split(':').next_back().unwrap().to_owned();
-        let same = |sides: [PickSide; 2]| {
-            let [one, other] = sides.map(|(PickSide::Source(id) | PickSide::Target(id))| {
+        let same = |sides: [Oid; 2]| {
+            let [one, other] = sides.map(|id| {
                 read_tree(repository, Some(repository.find_commit(id).unwrap().tree_id())).unwrap()
             });
             let same = one.iter().filter(|(path, version)| {
@@ -290,10 +268,10 @@ mod tests {
             Ok::<_, Error>(same.filter_map(|(path, _)| secret_name(path)).map(Into::into).collect())
         };
         let parent = commit(before, None);
-        let change = [parent, commit(after, Some(parent))].map(Id::from);
-        let mut pick = CherryPick::new(repository, change, commit(onto, None), |_| true, same)
-            .unwrap()
-            .unwrap();
+        let sides = [parent, commit(after, Some(parent)), commit(onto, None)];
+        let [parent, last, onto] = sides.map(Id::from);
+        let mut pick = CherryPick::new(repository, [parent, last], onto, |_| true).unwrap();
+        pick.match_secrets(sides, same).unwrap();
         for name in pick.foreign_secrets() {
             let foreign = pick.changes[&secret_path::encrypted(name.as_bytes())].after.unwrap().id;
             let own = format!("new:{}", plaintext(foreign));

@@ -146,6 +146,11 @@ impl Code {
         Self::RemovedFeature,
     ];
 
+    /// Whether a person should confirm a change with this problem, because the harm is done once it is committed.
+    pub fn needs_consent(self) -> bool {
+        self == Self::PrivateKey || Self::RISKS.contains(&self)
+    }
+
     /// All codes.
     pub const ALL: &[Self] = Self::VARIANTS;
 }

@@ -10,7 +10,7 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use ecconfigd_api::{NodeFailure, ReleaseId};
+use ecconfigd_api::NodeFailure;
 use ecconfigd_base::files::if_present;
 use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_fleet::node::{NodeMemory, NodeTree};
@@ -133,15 +133,6 @@ impl AgentState {
     pub fn reset(directory: &Path) -> Result<(), Error> {
         let _lock = lock(directory).map_err(Error::file(directory))?;
         Self::new().write(directory)
-    }
-
-    /// The releases that the node runs, can revert to, or has rejected.
-    pub fn known_releases(&self) -> Vec<ReleaseId> {
-        let known = self.memory.iter().flat_map(NodeMemory::known_trees);
-        known
-            .chain(self.causes.iter().map(|(tree, _)| *tree))
-            .map(|tree| tree.release.id())
-            .collect()
     }
 
     /// Takes over the state of an update, and keeps what other commands store without the working copy's lock.

@@ -17,7 +17,7 @@ use crate::http::request::{HttpRequest, RequestContent, RequestError, StaticHead
 use crate::limits::{MAX_IN_MEMORY, MAX_REPORT_BYTES, QUICK_RESPONSE_TIMEOUT};
 use crate::{Error, PushResult, Remote, TransferProgress};
 
-const HEADERS: StaticHeaders = &[("content-type", JOINT_PUSH_TYPE)];
+pub(super) const HEADERS: StaticHeaders = &[("content-type", JOINT_PUSH_TYPE)];
 
 /// An update of the branch `boot` that is part of a joint push, or is proposed in one.
 #[derive(Clone, Copy)]
@@ -54,7 +54,7 @@ pub(super) fn push(
 ) -> Result<[PushResult; 2], Error> {
     let branch = &proposal.map_or(BOOT.to_owned(), |name| format!("proposals/{name}"));
     let [own, global] = updates;
-    let content = encode(own, global, branch, &remote.push_options, progress)?;
+    let content = encode(own, Some(global), branch, &remote.push_options, progress)?;
     let [own_report, global_report] = match send(remote, own.subcluster, &content, progress) {
         Ok(reports) => reports,
         Err(RequestError::NotExecuted(error)) => return Err(error),
@@ -103,9 +103,9 @@ fn is_atomic_failure(ServerReport { report, .. }: &ServerReport) -> bool {
 }
 
 /// Builds the request body.
-fn encode(
+pub(super) fn encode(
     own: BootUpdate<'_>,
-    global: BootUpdate<'_>,
+    global: Option<BootUpdate<'_>>,
     branch: &str,
     options: &[String],
     progress: &mut dyn FnMut(TransferProgress<'_>),
@@ -131,7 +131,9 @@ fn encode(
     spool.write_all(&placeholder).map_err(failed)?;
     append(&mut spool, own)?;
     let length = spool.stream_position().map_err(failed)? - placeholder.len() as u64;
-    append(&mut spool, global)?;
+    if let Some(global) = global {
+        append(&mut spool, global)?;
+    }
     spool.rewind().and_then(|()| spool.write_all(&encode_joint_head(length))).map_err(failed)?;
     into_content(spool)
 }

@@ -3,6 +3,7 @@
 use std::io::{Read, Seek, SeekFrom, Write};
 use std::sync::Arc;
 
+use ecconfigd_api::CommitResponse;
 use ecconfigd_api::{ErrorCode, Problem, PushNotice};
 use ecconfigd_base::message::Label;
 use ecconfigd_git::protocol::{Band, Id, PushReport, RefCommand, SidebandReader, encode_push_head};
@@ -20,6 +21,7 @@ use crate::http::response::protocol_error;
 use crate::limits::{
     MAX_IN_MEMORY, MAX_REPORT_BYTES, QUICK_RESPONSE_TIMEOUT, SLOW_RESPONSE_TIMEOUT,
 };
+use crate::remote::request_json;
 use crate::sanitize::sanitize_line;
 use crate::{ConnectionError, Error, Remote, ServerRejectionKind, TransferProgress};
 
@@ -80,6 +82,26 @@ impl Remote {
     /// [`Error::Authentication`] if the account may not send them, or any other request error.
     pub fn check_joint_push_access(&mut self, subcluster: &str) -> Result<(), Error> {
         joint_push::probe(self, subcluster)
+    }
+
+    /// What the server would do with an update, and with another one of `global`. Nothing is changed.
+    ///
+    /// # Errors
+    /// If the server would reject them for any other reason than validation errors, or the request fails.
+    pub fn preview_push(
+        &mut self,
+        own: BootUpdate<'_>,
+        global: Option<BootUpdate<'_>>,
+        options: &[String],
+    ) -> Result<CommitResponse, Error> {
+        let content = joint_push::encode(own, global, BOOT, options, &mut |_| {})?;
+        let request = HttpRequest {
+            path: format!("/subclusters/{}/preview", percent_encode(own.subcluster)),
+            headers: joint_push::HEADERS,
+            is_idempotent: true,
+            ..receive_pack_request(own.subcluster, content)
+        };
+        request_json(&mut self.client, &request)
     }
 
     /// Applies both updates or neither. The first is for a subcluster, and the second for `global`.

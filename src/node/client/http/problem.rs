@@ -12,6 +12,9 @@ use crate::limits::MAX_HINTS;
 use crate::sanitize::sanitize;
 use crate::{ConnectionError, Credentials, Error, PasswordSource};
 
+/// Maximum number of lines of a server's message that are shown.
+const MAX_LINES: usize = 30;
+
 /// An error reported by a server. `Display` is a single line without hints.
 #[derive(Debug, thiserror::Error)]
 pub struct ServerRejection {
@@ -21,6 +24,8 @@ pub struct ServerRejection {
     pub(crate) code: ErrorCode,
     /// The server's message, sanitized. May be empty.
     pub(crate) detail: String,
+    /// The same with its details and notes on lines of their own, if the server has sent that.
+    text: Option<String>,
     /// The server's hints, sanitized and without labels.
     hints: Vec<String>,
 }
@@ -66,6 +71,7 @@ impl ServerRejectionKind {
             kind: self,
             code: ErrorCode::Unknown,
             detail: sanitize(without_label(detail.as_ref(), "error:")),
+            text: None,
             hints: Vec::new(),
         })
     }
@@ -138,7 +144,9 @@ impl fmt::Display for ServerRejection {
 
 impl ToMessage for ServerRejection {
     fn to_message(&self) -> Message {
-        Message::new(self.to_string()).hints(self.advice())
+        let message =
+            self.text.as_deref().map_or_else(|| Message::new(self.to_string()), Message::decode);
+        message.hints(self.advice())
     }
 }
 
@@ -214,6 +222,10 @@ pub(crate) fn status_error(
     let rejection = |kind: Kind| {
         let mut rejection = kind.rejection(address, detail).with_server_hints(&problem.hints);
         rejection.code = problem.code;
+        rejection.text = problem.text.as_ref().map(|text| {
+            Vec::from_iter(text.lines().take(MAX_LINES).map(|line| sanitize(line.as_bytes())))
+                .join("\n")
+        });
         rejection
     };
     let failure = |kind: Kind| Error::from(ConnectionError::Reported(rejection(kind)));

@@ -31,13 +31,14 @@ const WITH_SUBCLUSTER: &[&str] = &[
     "checkout",
     "cherry-pick",
     "drift",
+    "freeze",
     "grep",
     "log",
     "ls",
     "nodes",
     "nodes wait",
     "reject",
-    "revert-revision",
+    "rollback",
     "rollout",
     "rollout abort",
     "rollout history",
@@ -53,6 +54,8 @@ const WITH_SUBCLUSTER: &[&str] = &[
     "subcluster master",
     "subcluster slaves",
     "token create",
+    "undo",
+    "unfreeze",
 ];
 
 /// Whether `--subcluster` selects what a command such as `["nodes", "wait"]` acts on.
@@ -128,9 +131,9 @@ fn implied_subcluster(command: &EccfgCommand) -> Option<&str> {
         | EccfgCommand::Scheduled(options) => match &options.command {
             None => options.selection.id.as_ref()?,
             Some(ChangesCommand::List(selection)) => selection.id.as_ref()?,
-            Some(ChangesCommand::Cancel { name, .. }) => name,
-            Some(_) => return None,
+            Some(ChangesCommand::Cancel(options)) => options.change.as_ref()?,
         },
+        EccfgCommand::Undo(options) => options.change.as_ref()?,
         _ => return None,
     };
     let (subcluster, _) = crate::commands::proposals::split_name(change);

@@ -15,9 +15,12 @@ struct Group {
 /// What `eccfg --help` lists.
 const DAILY: [Group; 4] = [
     Group { title: "Get the files", commands: &["login", "checkout", "pull"] },
-    Group { title: "Make a change", commands: &["status", "diff", "commit", "revert-revision"] },
+    Group { title: "Make a change", commands: &["status", "diff", "commit", "undo"] },
     Group { title: "Look something up", commands: &["log", "grep", "eval"] },
-    Group { title: "Follow a change", commands: &["nodes", "rollout", "changes", "approve"] },
+    Group {
+        title: "Follow a change",
+        commands: &["nodes", "rollout", "changes", "approve", "freeze"],
+    },
 ];
 
 /// What `eccfg help --all` lists, in the order of the manual page. A command that is named by itself is left out of its
@@ -39,17 +42,16 @@ const ALL: [Group; 9] = [
             "cherry-pick",
         ],
     },
-    Group {
-        title: "Undo a change",
-        commands: &["revert", "restore", "revert-revision", "rollback"],
-    },
+    Group { title: "Undo a change", commands: &["undo", "rollback", "revert", "restore"] },
     Group {
         title: "Look something up",
         commands: &["log", "grep", "eval", "files", "blame", "ls", "cat"],
     },
     Group {
         title: "Follow a change",
-        commands: &["nodes", "drift", "rollout", "changes", "approve", "reject"],
+        commands: &[
+            "nodes", "drift", "rollout", "changes", "approve", "reject", "freeze", "unfreeze",
+        ],
     },
     Group {
         title: "Secrets and accounts",
@@ -91,7 +93,7 @@ const FURTHER_HELP: &str = "More help:
   eccfg help COMMAND   The options of a command, with examples
   eccfg help --all     All commands, such as secret, account and audit, and the
                        common options and exit codes
-  eccfg help settings  Waves, freezes, approvals and notifications";
+  eccfg help settings  Waves, windows, approvals and notifications";
 
 const COMMON_OPTIONS_NOTE: &str =
     "For the other common options, such as --server, run `eccfg help --all`.";
@@ -182,7 +184,7 @@ fn with_subcommands(eccfg: &Command, group: &Group) -> Vec<String> {
 /// Formats a heading and one line per command.
 fn listing(eccfg: &Command, title: &str, paths: &[impl AsRef<str>]) -> String {
     /// Aligns the groups that have only short names.
-    const MIN_WIDTH: usize = "revert-revision".len();
+    const MIN_WIDTH: usize = "cherry-pick".len();
     let width = paths.iter().map(|path| path.as_ref().len()).fold(MIN_WIDTH, usize::max);
     let mut text = format!("{title}:\n");
     for path in paths.iter().map(AsRef::as_ref) {

@@ -1,6 +1,6 @@
 //! What each command needs in order to run.
 
-use super::args::{ChangesCommand, EccfgCommand, PullOptions, PutOptions, SecretCommand};
+use super::args::{EccfgCommand, PullOptions, PutOptions, SecretCommand};
 use super::selection::SubclusterPair;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,19 +38,15 @@ impl EccfgCommand {
             }
             Self::Login(_) | Self::Logout(_) | Self::Checkout(_) => User,
             Self::Log(_) | Self::Blame(_) | Self::Ls(_) | Self::Cat { .. } => History,
-            // They create a temporary checkout themselves, as the caller.
-            Self::CherryPick(_) | Self::RevertRevision(_) => Server,
-            Self::Subcluster(_) => Server,
+            // The server prepares their changes.
+            Self::Undo(_)
+            | Self::Rollback(_)
+            | Self::CherryPick(_)
+            | Self::Freeze(_)
+            | Self::Unfreeze(_) => Server,
+            Self::Subcluster(_) | Self::Changes(_) => Server,
             Self::Diff(options) if SubclusterPair::parse(options).is_some() => Server,
             Self::Secret(Recipient(_) | Keys { .. } | DestroyKey { .. }) => Server,
-            Self::Changes(options) | Self::Proposals(options) | Self::Scheduled(options)
-                if matches!(
-                    options.command,
-                    Some(ChangesCommand::Saved | ChangesCommand::Restore { .. })
-                ) =>
-            {
-                WorkingCopy
-            }
             Self::Secret(_)
             | Self::Pull(_)
             | Self::Delete { .. }

@@ -1,14 +1,13 @@
 //! `eccfg changes`: everything that waits, and for what.
 
 use ecconfigd_api::{ChangeList, ChangeState, ListedChange, ProposalStatus};
-use ecconfigd_client::{percent_encode, sanitize};
+use ecconfigd_client::{Remote, percent_encode, sanitize};
 use serde::Serialize;
 
-use super::change::saved_proposals;
 use super::nodes::fitted_lines;
 use super::proposals;
 use crate::Error;
-use crate::cli::args::{ChangeListOptions, ChangesCommand, ChangesOptions};
+use crate::cli::args::ChangeListOptions;
 use crate::cli::time::{due_time, local_time};
 use crate::login::LoginAs;
 use crate::output::Output;
@@ -39,23 +38,11 @@ impl ChangeFilter {
 
 pub fn run(
     session: &Session,
-    options: ChangesOptions,
+    selection: &ChangeListOptions,
     filter: ChangeFilter,
     printer: &mut Printer,
 ) -> Result<(), Error> {
-    match options.command.unwrap_or(ChangesCommand::List(options.selection)) {
-        ChangesCommand::List(selection) => {
-            printer.report(session.output, list(session, &selection, filter)?)?
-        }
-        ChangesCommand::Cancel { name, reason } => {
-            printer.set_result(proposals::reject(session, &name, reason.as_deref())?)
-        }
-        ChangesCommand::Saved => printer.report(session.output, saved_proposals::list(session)?)?,
-        ChangesCommand::Restore { manual, name } => {
-            printer.record(|result| saved_proposals::restore(session, &name, manual, result))?
-        }
-    }
-    Ok(())
+    printer.report(session.output, list(session, selection, filter)?)
 }
 
 fn list(
@@ -63,7 +50,11 @@ fn list(
     selection: &ChangeListOptions,
     filter: ChangeFilter,
 ) -> Result<ChangeReport, Error> {
-    let mut changes = fetch(session, selection.id.as_deref())?;
+    let (mut remote, subclusters) = session.connect_to_any(LoginAs::Reader)?;
+    if let Some(name) = &session.options.subcluster {
+        super::subcluster::ensure_exists(&subclusters, name)?;
+    }
+    let mut changes = fetch(session, &mut remote, selection.id.as_deref())?;
     match &selection.id {
         None => changes.retain(|change| filter.accepts(change)),
         Some(id) => {
@@ -122,8 +113,32 @@ impl CommandReport for ChangeReport {
     }
 }
 
+/// The change with the ID `ID` or `SUBCLUSTER/ID`, unless it has reached all nodes.
+pub fn find(
+    session: &Session,
+    remote: &mut Remote,
+    wanted: &str,
+) -> Result<Option<ListedChange>, Error> {
+    let mut found = fetch(session, remote, Some(wanted))?;
+    // A name can be used again, so one that has ended must not make another ambiguous.
+    if found.iter().any(|change| !change.wait.state.has_ended()) {
+        found.retain(|change| !change.wait.state.has_ended());
+    }
+    if found.len() > 1 {
+        return Err(Error::refused(
+            format!("change {wanted:?} exists in more than one subcluster"),
+            [&format!("specify it as SUBCLUSTER/{wanted}")],
+        ));
+    }
+    Ok(found.pop())
+}
+
 /// All changes, or those with the ID `ID` or `SUBCLUSTER/ID`.
-fn fetch(session: &Session, wanted: Option<&str>) -> Result<Vec<ListedChange>, Error> {
+fn fetch(
+    session: &Session,
+    remote: &mut Remote,
+    wanted: Option<&str>,
+) -> Result<Vec<ListedChange>, Error> {
     // The change may have been pushed to another server a moment ago.
     let mut path = "/changes?consistent".to_owned();
     let mut subcluster = session.options.subcluster.as_deref();
@@ -132,9 +147,7 @@ fn fetch(session: &Session, wanted: Option<&str>) -> Result<Vec<ListedChange>, E
         subcluster = named.or(subcluster);
         path += &format!("&id={}", percent_encode(id));
     }
-    let (mut remote, subclusters) = session.connect_to_any(LoginAs::Reader)?;
     if let Some(name) = subcluster {
-        super::subcluster::ensure_exists(&subclusters, name)?;
         path += &format!("&subcluster={}", percent_encode(name));
     }
     let list: ChangeList = remote.get(&path)?;
@@ -144,7 +157,7 @@ fn fetch(session: &Session, wanted: Option<&str>) -> Result<Vec<ListedChange>, E
     Ok(list.changes)
 }
 
-fn show(output: Output, change: &ListedChange) -> Result<(), Error> {
+pub fn show(output: Output, change: &ListedChange) -> Result<(), Error> {
     if let Some(proposal) = &change.proposal {
         proposals::show(output, proposal)?;
         proposals::print_warnings(proposal);

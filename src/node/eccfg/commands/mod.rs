@@ -11,7 +11,6 @@ pub mod promote;
 pub mod proposals;
 mod pull;
 pub mod rollout;
-mod scheduled;
 mod secret;
 mod setup;
 mod subcluster;
@@ -23,14 +22,16 @@ use ecconfigd_base::package_switch::SwitchStep;
 
 use self::change::copy_directory::ExtraFiles;
 use self::change::{
-    add, commit, copy_directory, delete, mv_cp, put, resolve, restore, revert, rollback,
+    add, commit, copy_directory, delete, freeze, mv_cp, put, resolve, restore, revert, undo,
 };
 use self::changes::ChangeFilter;
 use self::inspect::{access, blame, cat, check, diff, eval, grep, info, log, ls, status};
 use self::promote::cherry_pick;
 use self::setup::{bootstrap, checkout, join, login, password, register, takeover, trust};
 use crate::Error;
-use crate::cli::args::{AccessCommand, EccfgCommand, NodesCommand, SubclusterCommand};
+use crate::cli::args::{
+    AccessCommand, ChangesCommand, ChangesOptions, EccfgCommand, NodesCommand, SubclusterCommand,
+};
 use crate::cli::caller_files::CallerFiles;
 use crate::cli::paths::warn_about_current_directory;
 use crate::cli::requirement::Requirement;
@@ -223,13 +224,13 @@ fn dispatch(
             return submission.finish(session, outcome, printer);
         }
         EccfgCommand::Changes(options) => {
-            changes::run(session, options, ChangeFilter::All, printer)?
+            return list_or_cancel(session, options, ChangeFilter::All, submission, printer);
         }
         EccfgCommand::Proposals(options) => {
-            changes::run(session, options, ChangeFilter::Proposals, printer)?
+            return list_or_cancel(session, options, ChangeFilter::Proposals, submission, printer);
         }
         EccfgCommand::Scheduled(options) => {
-            changes::run(session, options, ChangeFilter::Scheduled, printer)?
+            return list_or_cancel(session, options, ChangeFilter::Scheduled, submission, printer);
         }
         EccfgCommand::Approve(options) => {
             let outcome = proposals::approve(session, &options, &mut submission.result);
@@ -239,11 +240,21 @@ fn dispatch(
             printer.set_result(proposals::reject(session, &name, reason.as_deref())?)
         }
         EccfgCommand::Rollback(options) => {
-            let outcome = rollback::roll_back(session, &options, &mut submission);
+            let outcome = undo::roll_back(session, &options, &mut submission);
             return submission.finish(session, outcome, printer);
         }
-        EccfgCommand::RevertRevision(options) => {
-            let outcome = rollback::revert(session, &options, &mut submission);
+        EccfgCommand::Freeze(options) => {
+            let reason = options.reason.as_ref().or(options.submit.message.as_ref());
+            let subject = reason.and_then(|reason| reason.lines().next()).unwrap_or_default();
+            let outcome = freeze::run(session, Some(subject), &options.submit, &mut submission);
+            return submission.finish(session, outcome, printer);
+        }
+        EccfgCommand::Unfreeze(options) => {
+            let outcome = freeze::run(session, None, &options, &mut submission);
+            return submission.finish(session, outcome, printer);
+        }
+        EccfgCommand::Undo(options) => {
+            let outcome = undo::undo(session, &options, &mut submission);
             return submission.finish(session, outcome, printer);
         }
         EccfgCommand::Clone(options) => {
@@ -311,6 +322,25 @@ fn dispatch(
         }
     }
     Ok(Completion::Done)
+}
+
+fn list_or_cancel(
+    session: &mut Session,
+    options: ChangesOptions,
+    filter: ChangeFilter,
+    mut submission: CommitSubmission,
+    printer: &mut Printer,
+) -> Result<Completion, Error> {
+    match options.command.unwrap_or(ChangesCommand::List(options.selection)) {
+        ChangesCommand::List(selection) => {
+            changes::run(session, &selection, filter, printer).map(|()| Completion::Done)
+        }
+        ChangesCommand::Cancel(mut options) => {
+            options.submit.yes |= !session.output.can_prompt();
+            let outcome = undo::undo(session, &options, &mut submission);
+            submission.finish(session, outcome, printer)
+        }
+    }
 }
 
 /// Rejects a `--subcluster` that the command would ignore, because it acts on the working copy.

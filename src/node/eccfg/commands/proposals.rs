@@ -1,19 +1,19 @@
 //! `eccfg approve` and `reject`, and the view of one proposal or scheduled change.
 
 use ecconfigd_api::output::{ChangeFlag, CommitResult, PendingProposal};
-use ecconfigd_api::{ApprovalRequest, Done, LapsedApproval, PatchWarning, ProposalStatus};
+use ecconfigd_api::{
+    ApprovalRequest, Done, LapsedApproval, PatchWarning, ProposalStatus, ScheduleStatus,
+};
 use ecconfigd_base::message::Message;
 use ecconfigd_base::print;
-use ecconfigd_client as client;
-use ecconfigd_client::{Remote, SubclusterHead, percent_encode, sanitize};
+use ecconfigd_client::{Remote, percent_encode, sanitize};
 use ecconfigd_worktree::GLOBAL;
 use hyper::Method;
 
-use super::rollout::request_status;
 use crate::Error;
 use crate::cli::args::ApproveOptions;
+use crate::cli::time::{due_time, local_time};
 use crate::commit::next_step::ServerMessages;
-use crate::commit::review::WaitingChanges;
 use crate::commit::{NewRevisions, finish, record_revision};
 use crate::login::LoginAs;
 use crate::outcome::Completion;
@@ -26,26 +26,15 @@ const SHORTEST_DIGEST: usize = 32;
 /// The length of the commit IDs that `eccfg log` prints.
 const SHORTEST_COMMIT: usize = 7;
 
-/// Connects, and returns the subclusters to look in: all, or only that of `--subcluster`.
-fn connect(session: &Session, login: LoginAs) -> Result<(Remote, Vec<SubclusterHead>), Error> {
-    let (remote, mut subclusters) = session.connect_to_any(login)?;
-    if let Some(name) = &session.options.subcluster {
-        subclusters.retain(|head| head.name == *name);
-        if subclusters.is_empty() {
-            return Err(super::subcluster::unknown_subcluster(name));
-        }
-    }
-    Ok((remote, subclusters))
-}
-
 /// Shows a proposal and approves exactly the changes that were shown.
 pub fn approve(
     session: &Session,
     options: &ApproveOptions,
     result: &mut CommitResult,
 ) -> Result<Completion, Error> {
-    let (mut remote, subclusters) = connect(session, LoginAs::Password)?;
-    let (path, shown) = find(&mut remote, &subclusters, &options.name)?;
+    let (mut remote, _) = session.connect_to_any(LoginAs::Password)?;
+    let shown = find(session, &mut remote, &options.name)?;
+    let path = path_of(&shown.subcluster, &shown.name);
     ensure_open(&shown)?;
     check_is_as_reviewed(&shown, options)?;
 
@@ -56,9 +45,18 @@ pub fn approve(
     // Printed even with `--quiet`, because approving an unseen change is dangerous.
     print_warnings(&shown);
 
+    let approval = ApprovalRequest {
+        commit: shown.commit,
+        digest: shown.digest,
+        options: options.deploy.push_options(),
+        dry_run: false,
+    };
     if is_interactive || options.dry_run {
-        let waiting = WaitingChanges::of(request_status(&mut remote, &shown.subcluster)?);
-        waiting.print(session, &options.deploy, result);
+        let preview: ProposalStatus =
+            remote.query(&path, &ApprovalRequest { dry_run: true, ..approval.clone() })?;
+        let mut forecast = ServerMessages::default();
+        forecast.add_notice(preview.rollout.as_deref().unwrap_or_default());
+        forecast.print_next_steps(session.output);
         if options.dry_run {
             session.output.info("Dry run: nothing was approved.");
             return Ok(Completion::Done);
@@ -68,9 +66,6 @@ pub fn approve(
         (remote, _) = session.connect_to_any(LoginAs::Password)?;
     }
 
-    let commit = shown.commit;
-    let digest = shown.digest;
-    let approval = ApprovalRequest { commit, digest, options: options.deploy.push_options() };
     let approved: ProposalStatus = remote.send(Method::POST, &path, &approval)?;
     report_approval(session, options, &approved, result);
     wait_if_committed(session, options, approved)
@@ -122,7 +117,7 @@ fn approval_message(approved: &ProposalStatus, options: &ApproveOptions) -> Stri
     match &approved.schedule {
         Some(schedule) => format!(
             "Approved change {name}. Approvals: {approvals}.\nIt stays scheduled for {}.",
-            crate::cli::time::due_time(schedule.at)
+            due_time(schedule.at)
         ),
         None => format!(
             "Approved proposal {name}. Approvals: {approvals}.\n\
@@ -189,8 +184,9 @@ fn check_is_as_reviewed(proposal: &ProposalStatus, options: &ApproveOptions) -> 
 
 /// Rejects a proposal, or cancels a scheduled change.
 pub fn reject(session: &Session, wanted: &str, reason: Option<&str>) -> Result<ChangeFlag, Error> {
-    let (mut remote, subclusters) = connect(session, LoginAs::Caller)?;
-    let (mut path, change) = find(&mut remote, &subclusters, wanted)?;
+    let (mut remote, _) = session.connect_to_any(LoginAs::Caller)?;
+    let change = find(session, &mut remote, wanted)?;
+    let mut path = path_of(&change.subcluster, &change.name);
     let name = sanitize(change.name.as_bytes());
     if let Some(end) = change.cancellation() {
         let reason = sanitize(end.reason.as_bytes());
@@ -205,60 +201,24 @@ pub fn reject(session: &Session, wanted: &str, reason: Option<&str>) -> Result<C
         if change.schedule.is_some() { "Cancelled scheduled change" } else { "Rejected proposal" };
     session.output.info(format_args!(
         "{result} {name}.\n\
-         If it came from a working copy, run `eccfg changes restore {name}` there to edit it again."
+         To edit it again, run `eccfg restore -r {name}` in a working copy."
     ));
     Ok(ChangeFlag::new(true))
 }
 
-/// Finds the waiting change `NAME` or `SUBCLUSTER/NAME`, and returns its URL path and status.
-pub fn find(
-    remote: &mut Remote,
-    subclusters: &[SubclusterHead],
-    wanted: &str,
-) -> Result<(String, ProposalStatus), Error> {
-    let (only, name) = split_name(wanted);
-    let mut found: Vec<(String, ProposalStatus)> = Vec::new();
-    let mut denied = None;
-    let is_searched = |head: &&SubclusterHead| match only {
-        Some(only) => head.name == only,
-        None => head.error.is_none(),
-    };
-    for subcluster in subclusters.iter().filter(is_searched) {
-        let path = format!(
-            "/subclusters/{}/proposals/{}",
-            percent_encode(&subcluster.name),
-            percent_encode(name)
-        );
-        // The proposal may have been pushed to another server a moment ago.
-        match remote.get(&format!("{path}?consistent")) {
-            Err(client::Error::NotFound(_)) => {}
-            // A node or a token may be limited to some subclusters.
-            Err(error) if error.code().status() == 403 => denied = Some(error),
-            proposal => found.push((path, proposal?)),
-        }
-    }
-    if let Some(error) = denied.filter(|_| found.is_empty()) {
-        return Err(error.into());
-    }
-
-    // A name can be used again, so one that has ended must not make another ambiguous.
-    if found.iter().any(|(_, change)| change.cancellation().is_none()) {
-        found.retain(|(_, change)| change.cancellation().is_none());
-    }
-    // A joint proposal is found in both of its subclusters.
-    found.sort_by(|(_, one), (_, other)| one.subcluster.cmp(&other.subcluster));
-    found.dedup_by(|(_, one), (_, other)| one.subcluster == other.subcluster);
-    match found.len() {
-        1 => Ok(found.remove(0)),
-        0 => Err(Error::refused(
+/// Finds the proposal or scheduled change `NAME` or `SUBCLUSTER/NAME`.
+pub fn find(session: &Session, remote: &mut Remote, wanted: &str) -> Result<ProposalStatus, Error> {
+    let found = super::changes::find(session, remote, wanted)?;
+    found.and_then(|change| change.proposal).ok_or_else(|| {
+        Error::refused(
             format!("waiting change {wanted:?} does not exist"),
             ["to list the changes, run `eccfg changes`"],
-        )),
-        _ => Err(Error::refused(
-            format!("change {name:?} exists in more than one subcluster"),
-            [&format!("specify it as SUBCLUSTER/{name}")],
-        )),
-    }
+        )
+    })
+}
+
+pub fn path_of(subcluster: &str, name: &str) -> String {
+    format!("/subclusters/{}/proposals/{}", percent_encode(subcluster), percent_encode(name))
 }
 
 /// Splits `NAME` or `SUBCLUSTER/NAME`. It also accepts the branch name that git users see.
@@ -286,11 +246,9 @@ pub(super) fn show(output: Output, proposal: &ProposalStatus) -> Result<(), Erro
     let message: String = proposal.message.lines().map(|line| format!("    {line}\n")).collect();
     let noun = if proposal.schedule.is_some() { "Change" } else { "Proposal" };
     let mut text = format!("{noun} {name} for {subcluster}, by {by}\n");
-    text.extend(
-        proposal.schedule.as_ref().map(|schedule| super::scheduled::describe(proposal, schedule)),
-    );
+    text.extend(proposal.schedule.as_ref().map(|schedule| describe_schedule(proposal, schedule)));
     if let Some(rejected) = &proposal.rejected {
-        let time = crate::cli::time::local_time("%a %F %R %Z", rejected.time);
+        let time = local_time("%a %F %R %Z", rejected.time);
         text += &format!("Closed: {time} ({})\n", rejected.reason);
     }
     if !proposal.options.is_empty() {
@@ -341,4 +299,19 @@ pub(super) fn print_warnings(proposal: &ProposalStatus) {
 fn print_warning(message: &str) {
     let lines: Vec<_> = message.lines().map(|line| sanitize(line.as_bytes())).collect();
     print::warning(Message::decode(&lines.join("\n")));
+}
+
+/// The lines about a schedule in the view of one change.
+fn describe_schedule(change: &ProposalStatus, schedule: &ScheduleStatus) -> String {
+    match &schedule.cancelled {
+        None => format!("Scheduled for: {}\n", due_time(schedule.at)),
+        Some(cancelled) => format!(
+            "Scheduled for: {}\nCancelled: {} ({})\n\
+             To edit it again, run `eccfg restore -r {}` in a working copy.\n",
+            local_time("%a %F %R %Z", schedule.at),
+            local_time("%a %F %R %Z", cancelled.time),
+            cancelled.reason,
+            change.name
+        ),
+    }
 }

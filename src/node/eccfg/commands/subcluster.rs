@@ -94,7 +94,7 @@ fn execute(
         SubclusterCommand::Copy { with_history, submit, source, destination } => {
             ensure_exists(&subclusters, source)?;
             let copy = SubclusterCopy { session, submit, source, destination };
-            let outcome = copy.run(&mut remote, subclusters, *with_history, &mut submission);
+            let outcome = copy.run(remote, &subclusters, *with_history, &mut submission);
             return submission.finish(session, outcome, printer);
         }
         SubclusterCommand::Master { cluster } => {

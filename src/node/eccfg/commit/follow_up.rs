@@ -4,9 +4,7 @@ use ecconfigd_agent::fetch_commit;
 use ecconfigd_base::print::printable;
 use ecconfigd_client::sanitize;
 use ecconfigd_git::merge::{MergeStrategy, MergeTrees, merge};
-use ecconfigd_worktree::{
-    Checkout, FileEdits, GLOBAL, TreeFiles, WorkingCopy, with_edits, write_tree,
-};
+use ecconfigd_worktree::{Checkout, FileEdits, TreeFiles, WorkingCopy, with_edits, write_tree};
 use git2::Oid;
 
 use super::Submitter;
@@ -38,8 +36,7 @@ impl EarlierChange {
         wanted: &str,
         named: Vec<Vec<u8>>,
     ) -> Result<Self, Error> {
-        let subclusters = submitter.remote.subclusters(&working_copy.subclusters())?;
-        let (_, status) = proposals::find(&mut submitter.remote, &subclusters, wanted)?;
+        let status = proposals::find(submitter.session, &mut submitter.remote, wanted)?;
         let name = sanitize(status.name.as_bytes());
         if status.schedule.is_none() || status.cancellation().is_some() {
             return Err(Error::refused(
@@ -52,16 +49,7 @@ impl EarlierChange {
         let mut known = Vec::from_iter(working_copy.tracked_files()?);
         for checkout in &working_copy.checkouts {
             let subcluster = checkout.subcluster.clone();
-            let commit = if subcluster == status.subcluster {
-                status.commit
-            } else if subcluster == GLOBAL
-                && let Some(commit) = status.global_commit
-            {
-                commit
-            } else {
-                continue;
-            };
-            let commit = commit.into();
+            let Some(commit) = status.commit_in(&subcluster).map(Oid::from) else { continue };
             fetch_commit(submitter.session.agent(), &mut submitter.remote, checkout, commit)?;
             known.extend(checkout.files(Some(commit))?.keys().map(|path| checkout.tree_path(path)));
             parts.push(EarlierPart {
@@ -120,7 +108,7 @@ impl EarlierChange {
                 "cannot build on change {name}: later revisions changed the same lines of {}",
                 printable(conflict.path())
             ),
-            [&format!("run `eccfg changes cancel {name}`, and schedule both changes again")],
+            [&format!("run `eccfg undo {name}`, and schedule both changes again")],
         ))
     }
 
@@ -159,7 +147,7 @@ impl EarlierChange {
             return Err(Error::refused(
                 format!("cannot build on change {name}: only one of the two changes is in global"),
                 [&format!(
-                    "run `eccfg changes cancel {name}` and `eccfg changes restore {name}`, then \
+                    "run `eccfg undo {name}` and `eccfg restore -r {name}`, then \
                      schedule both in one commit"
                 )],
             ));

@@ -12,7 +12,7 @@ use crate::Error;
 use crate::commit::next_step::ServerMessages;
 use crate::session::Session;
 
-fn boot_update(half: UnpushedCommit<'_>) -> BootUpdate<'_> {
+pub(super) fn boot_update(half: UnpushedCommit<'_>) -> BootUpdate<'_> {
     let Checkout { subcluster, repository, .. } = half.checkout;
     BootUpdate {
         subcluster,
@@ -63,19 +63,6 @@ pub fn push_both(
         Ok(None) if matches!(second_error, client::Error::Stale { .. }) => Err(second_error),
         _ => Err(unknown),
     }
-}
-
-/// Creates one proposal for a commit to a subcluster and one to `global`, in that order.
-pub fn propose_both(
-    session: &Session,
-    remote: &mut Remote,
-    name: &str,
-    commits: [UnpushedCommit<'_>; 2],
-    messages: &mut ServerMessages,
-) -> Result<(), client::Error> {
-    with_progress(session, messages, |progress| {
-        remote.propose_joint(name, commits.map(boot_update), progress)
-    })
 }
 
 fn is_outcome_unknown(error: &client::Error) -> bool {

@@ -132,7 +132,7 @@ mod tests {
 
     #[test]
     fn commands_are_not_accepted_as_messages() {
-        for word in ["status", "revert-revision", "ls", "quit"] {
+        for word in ["status", "undo", "ls", "quit"] {
             assert!(is_command(word), "{word}");
         }
         for reason in ["", "typo", "status was wrong", "Listen on the new address"] {

@@ -7,30 +7,26 @@ mod joint;
 pub mod message;
 pub mod next_step;
 mod push;
+pub mod request;
 mod retry;
 pub mod review;
-pub mod saved;
 pub mod schedule;
 pub mod submission;
-pub mod undo;
 
 use ecconfigd_api::SubclusterRevision;
 use ecconfigd_api::output::CommitResult;
 use ecconfigd_client::Remote;
-use ecconfigd_worktree::{BOOT, Checkout, GLOBAL, TreeFiles, WorkingCopyLock};
+use ecconfigd_worktree::{Checkout, GLOBAL, TreeFiles, WorkingCopyLock};
 use git2::Oid;
 
 use crate::Error;
 use crate::cli::args::{CommitWaitOptions, SubmitOptions};
-use crate::commands::rollout::{offer_retry, wait_for_commit};
+use crate::commands::rollout::wait_for_commit;
 use crate::commit::next_step::ServerMessages;
 use crate::commit::submission::CommitSubmission;
 use crate::outcome::{Completion, CreatedProposal};
 use crate::output::Output;
 use crate::session::Session;
-
-/// The branch that holds the saved running configurations.
-pub const RUNNING: &str = "running";
 
 /// A change on its way to the server.
 pub struct Submitter<'a> {
@@ -41,9 +37,6 @@ pub struct Submitter<'a> {
     pub messages: ServerMessages,
     /// Whether commits become proposals even if the server requires no approval.
     pub proposes: bool,
-    /// [`BOOT`] or [`RUNNING`].
-    pub branch: &'a str,
-    /// Released before each prompt, so that a user who walks away does not block updates.
     lock: Option<WorkingCopyLock>,
 }
 
@@ -53,7 +46,7 @@ pub struct PushedCommit<'a> {
     pub commit: Oid,
     /// The files that were edited.
     pub base: TreeFiles,
-    /// The revision number. Only commits on [`BOOT`] have one.
+    /// The revision number, if the server has reported it.
     pub revision: Option<u64>,
 }
 
@@ -88,7 +81,6 @@ impl<'a> Submitter<'a> {
             remote,
             messages: ServerMessages::default(),
             proposes: false,
-            branch: BOOT,
             lock: lock.into(),
         }
     }
@@ -100,6 +92,11 @@ impl<'a> Submitter<'a> {
             None => self.session.lock_working_copy()?.0,
         };
         Ok(self.lock.insert(lock))
+    }
+
+    /// Releases the lock before a prompt, so that a user who walks away does not block updates.
+    pub fn unlock(&mut self) {
+        self.lock = None;
     }
 
     /// Unlocks the working copy, and prints how the new revisions will reach the nodes.
@@ -130,24 +127,14 @@ pub fn revisions_of(pushed: &[PushedCommit<'_>]) -> Vec<(String, u64)> {
     pushed.iter().filter_map(revision).collect()
 }
 
-/// Ends a command that has committed these revisions: offers to retry a stop that holds them back, and implements
-/// `--wait`. The working copy must not be locked.
+/// Ends a command that has committed these revisions, and implements `--wait`. The working copy must not be locked.
 pub fn finish(
     session: &Session,
     wait: &CommitWaitOptions,
     committed: &NewRevisions,
 ) -> Result<Completion, Error> {
-    if committed.is_held_back
-        && let Some((subcluster, _)) = committed.revisions.first()
-    {
-        // The commit has succeeded, so a failure here must not change the exit code.
-        let is_retried = offer_retry(session, subcluster).unwrap_or_else(|error| {
-            session.output.error(error);
-            false
-        });
-        if !is_retried {
-            return Ok(Completion::HeldBack);
-        }
+    if committed.is_held_back {
+        return Ok(Completion::HeldBack);
     }
     wait_for_commit(session, wait, &committed.revisions)?;
     Ok(Completion::Done)

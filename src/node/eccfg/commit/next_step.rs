@@ -1,6 +1,6 @@
 //! Reports how a new revision will reach the other nodes. Only the server knows, and it says so after each commit.
 
-use ecconfigd_api::{ROLLOUT_NOTICE, is_held_back};
+use ecconfigd_api::{DELAYED_NOTICE, ROLLOUT_NOTICE, is_held_back};
 use ecconfigd_base::print::{self, printable};
 
 use crate::output::Output;
@@ -8,7 +8,7 @@ use crate::output::Output;
 /// What the server has said about the commits of one command.
 #[derive(Default)]
 pub struct ServerMessages {
-    /// The diagnostics that eccfg has printed itself, so that the server's copies are not repeated.
+    /// The messages of the preview, so that those of the commit do not repeat them.
     pub shown_diagnostics: String,
     /// The lines about what happens to the commits, until they are printed.
     pub next_steps: Vec<String>,
@@ -46,8 +46,10 @@ impl ServerMessages {
     /// revision on their next pull.
     pub fn print_next_steps(&mut self, output: Output) -> bool {
         let lines = std::mem::take(&mut self.next_steps);
-        // With `--quiet`, the author still has to learn that the change is held back, or releases somebody else's.
-        let has_warning = lines.iter().any(|line| line.starts_with("warning: "));
+        // With `--quiet`, the author still has to learn that the change is held back.
+        let has_warning = lines
+            .iter()
+            .any(|line| line.starts_with("warning: ") || line.starts_with(DELAYED_NOTICE));
         if output.is_quiet && (has_warning || self.is_held_back) {
             print::stderr_line(lines.join("\n"));
         }

@@ -1,13 +1,14 @@
 //! Turns a draft into commits, and pushes them: to the branch, or as a proposal.
 
-use ecconfigd_base::time::timed;
+use ecconfigd_base::time::{format_utc, timed};
 use ecconfigd_client as client;
 use ecconfigd_client::{PushResult, TransferProgress};
-use ecconfigd_worktree::{BOOT, Checkout, SavedProposal, revisions, write_tree};
+use ecconfigd_git::protocol::AT;
+use ecconfigd_worktree::{BOOT, Checkout, revisions, write_tree};
 use git2::{ObjectType, Oid, Signature};
 
 use super::draft::{DraftChange, DraftPart};
-use super::joint::{propose_both, push_both};
+use super::joint::{boot_update, push_both};
 use super::retry::{Retries, find_applied};
 use super::{PushOutcome, PushedCommit, Submitter, schedule};
 use crate::Error;
@@ -55,7 +56,6 @@ impl Submitter<'_> {
         message: &str,
     ) -> Result<PushOutcome<'a>, Error> {
         self.lock()?;
-        self.remote.push_options.extend(draft.recipe.undo.map(|undo| undo.push_option()));
         let checkouts = draft.recipe.checkouts.clone();
         let names = Vec::from_iter(checkouts.iter().map(|checkout| checkout.subcluster.as_str()));
         let mut retries = Retries::new(names.join(" or "));
@@ -92,7 +92,7 @@ impl Submitter<'_> {
     }
 
     /// Creates one commit for each repository that the draft changes.
-    fn create_commits<'a>(
+    pub(super) fn create_commits<'a>(
         &self,
         draft: &DraftChange<'a>,
         message: &str,
@@ -105,28 +105,19 @@ impl Submitter<'_> {
         Ok(commits)
     }
 
-    /// Whether commits must stay off `boot`, even if they need no approval.
-    pub fn must_propose(&self) -> bool {
-        self.proposes || self.submission.scheduled_at.is_some()
-    }
-
-    /// Prints and records that the server has these commits. Only those on [`BOOT`] have a revision number and become
-    /// the upstream.
+    /// Prints and records that the server has these commits.
     fn record_pushed<'a>(
         &mut self,
         mut pushed: Vec<PushedCommit<'a>>,
         results: &[PushResult],
     ) -> Result<PushOutcome<'a>, Error> {
-        let is_boot = self.branch == BOOT;
         // This precedes every local write, whose failure would otherwise hide a change that is rolling out.
         for (pushed, result) in pushed.iter_mut().zip(results) {
-            pushed.revision = result.revision.filter(|_| is_boot);
+            pushed.revision = result.revision;
             pushed.print(self.session.output, &mut self.submission.result);
         }
-        if is_boot {
-            for pushed in &pushed {
-                pushed.checkout.set_upstream(pushed.commit)?;
-            }
+        for pushed in &pushed {
+            pushed.checkout.set_upstream(pushed.commit)?;
         }
         Ok(PushOutcome::Committed(pushed))
     }
@@ -139,12 +130,12 @@ impl Submitter<'_> {
         if both.is_some() {
             self.remote.check_joint_push_access(&first.checkout.subcluster)?;
         }
-        if !self.must_propose() {
+        if !self.proposes && self.submission.scheduled_at.is_none() {
             let pushed = match both {
                 Some(both) => {
                     push_both(session, &mut self.remote, both, &mut self.messages).map(Vec::from)
                 }
-                None => self.push_one(self.branch, first).map(|result| vec![result]),
+                None => self.push_one(BOOT, first).map(|result| vec![result]),
             };
             if !matches!(pushed, Err(client::Error::NeedsApproval(_))) {
                 return Ok(Sent::Committed(pushed?));
@@ -169,7 +160,6 @@ impl Submitter<'_> {
 
     /// Creates one proposal for the commits, of which there are one or two.
     fn propose(&mut self, commits: &[UnpushedCommit<'_>]) -> Result<CreatedProposal, Error> {
-        let session = self.session;
         let id = match commits {
             [own, global] => {
                 let both = format!("{}{}", own.commit, global.commit);
@@ -178,44 +168,45 @@ impl Submitter<'_> {
             _ => commits[0].commit,
         };
         let name = format!("{id:.7}");
-        let scheduled_at = self.submission.scheduled_at;
-        schedule::prepare(&mut self.remote, scheduled_at);
+        self.remote.push_options = self.push_options();
         self.send_proposal(&name, commits)?;
         let targets = Vec::from_iter(commits.iter().map(|part| part.checkout.subcluster.as_str()));
-        let approvals =
-            schedule::approvals(session, &mut self.remote, targets[0], &name, scheduled_at)?;
-        Ok(CreatedProposal {
-            subcluster: targets.join(" and "),
-            name,
-            approvals,
-            is_restorable: true,
-            force_invalid: self.options.deploy.force_invalid.clone(),
-        })
+        self.describe_proposal(&targets, name)
     }
 
-    /// Saves a copy of the proposal, and then sends it. Unless the server has certainly not stored it, the next
-    /// process that locks the working copy resets the proposed files. Every reload needs that lock.
-    fn send_proposal(&mut self, name: &str, commits: &[UnpushedCommit<'_>]) -> Result<(), Error> {
-        let working_copy = self.session.working_copy()?;
-        let halves: Vec<_> = commits.iter().map(|half| (half.checkout, half.commit)).collect();
-        let saved = SavedProposal::save(&working_copy, name, &halves)?;
+    /// Prints the server's forecast for a proposal to `targets` that it has just stored, and looks up its approvals.
+    pub(super) fn describe_proposal(
+        &mut self,
+        targets: &[&str],
+        name: String,
+    ) -> Result<CreatedProposal, Error> {
+        let Self { session, options, .. } = *self;
+        self.messages.print_next_steps(session.output);
+        let at = self.submission.scheduled_at;
+        let approvals = schedule::approvals(&mut self.remote, targets[0], &name, at)?;
+        let force_invalid = options.deploy.force_invalid.clone();
+        Ok(CreatedProposal { subcluster: targets.join(" and "), name, approvals, force_invalid })
+    }
 
-        let response = match commits.try_into() {
-            Ok(both) => {
-                propose_both(self.session, &mut self.remote, name, both, &mut self.messages)
-            }
+    fn send_proposal(&mut self, name: &str, commits: &[UnpushedCommit<'_>]) -> Result<(), Error> {
+        let response = match <[_; 2]>::try_from(commits) {
+            Ok(both) => with_progress(self.session, &mut self.messages, |progress| {
+                self.remote.propose_joint(name, both.map(boot_update), progress)
+            }),
             Err(_) => self.push_one(&format!("proposals/{name}"), commits[0]).map(drop),
         };
-        let sent = match response {
+        match response {
             // Running the same command twice within a second produces the same commits.
             Err(client::Error::Stale { .. }) => Ok(()),
-            other => other,
-        };
-        match &sent {
-            Err(error) if !error.is_outcome_unknown() => saved.discard(&working_copy.paths)?,
-            _ => self.submission.sent_proposal = Some(saved),
+            other => Ok(other?),
         }
-        Ok(sent?)
+    }
+
+    /// The options on the command line, with the time of `--at`.
+    pub(super) fn push_options(&self) -> Vec<String> {
+        let at =
+            self.submission.scheduled_at.map(|at| format!("{AT}={}", format_utc("%FT%TZ", at)));
+        self.options.deploy.push_options().into_iter().chain(at).collect()
     }
 }
 
@@ -263,11 +254,7 @@ pub(super) fn with_progress<T>(
 }
 
 /// Writes a commit without moving any reference.
-pub(super) fn create_commit(
-    session: &Session,
-    part: &DraftPart<'_>,
-    message: &str,
-) -> Result<Oid, Error> {
+fn create_commit(session: &Session, part: &DraftPart<'_>, message: &str) -> Result<Oid, Error> {
     let repository = &part.checkout.repository;
     let tree = repository.find_tree(write_tree(repository, &part.after)?)?;
     let parent = part.parent.map(|id| repository.find_commit(id)).transpose()?;

@@ -1,9 +1,8 @@
 //! The start and the end that all committing commands share.
 
 use ecconfigd_api::output::{CommitResult, PendingProposal, ScheduledCommit};
-use ecconfigd_worktree::SavedProposal;
 
-use super::{saved, schedule};
+use super::schedule;
 use crate::Error;
 use crate::outcome::{Completion, CreatedProposal};
 use crate::output::printer::Printer;
@@ -13,27 +12,21 @@ use crate::session::Session;
 pub struct CommitSubmission {
     /// The time of `--at`, in Unix seconds. Commits then become scheduled changes.
     pub scheduled_at: Option<i64>,
-    /// The proposal that the server may have stored, and whose files have to be reset.
-    pub(super) sent_proposal: Option<SavedProposal>,
     pub result: CommitResult,
 }
 
 impl CommitSubmission {
     pub fn new(scheduled_at: Option<i64>) -> Self {
-        Self { scheduled_at, sent_proposal: None, result: CommitResult::default() }
+        Self { scheduled_at, result: CommitResult::default() }
     }
 
-    /// Takes a proposal out of the working copy, and completes the result. The working copy must not be locked.
+    /// Completes the result, and hands it to the printer.
     pub fn finish(
         mut self,
         session: &Session,
         outcome: Result<Completion, Error>,
         printer: &mut Printer,
     ) -> Result<Completion, Error> {
-        if let Some(proposal) = &self.sent_proposal {
-            let is_confirmed = matches!(outcome, Ok(Completion::Proposed(_)));
-            saved::finish(session, proposal, is_confirmed, &mut self.result.local);
-        }
         self.result.held_back = matches!(outcome, Ok(Completion::HeldBack));
         let outcome = match outcome {
             Ok(Completion::Proposed(proposal)) => Ok(self.record_proposal(session, proposal)),

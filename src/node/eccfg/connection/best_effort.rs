@@ -5,10 +5,10 @@ use std::sync::mpsc::channel;
 use std::thread;
 use std::time::Duration;
 
-use ecconfigd_api::{AcceptedCommits, NodeStatus, ProposalStatus};
+use ecconfigd_api::{AcceptedCommits, NodeStatus};
 use ecconfigd_client as client;
 use ecconfigd_client::{
-    Credentials, HeadsQuery, PasswordSource, RedactedReport, Remote, SubclusterHead, percent_encode,
+    Credentials, HeadsQuery, PasswordSource, RedactedReport, Remote, SubclusterHead,
 };
 use ecconfigd_worktree::WorkingCopy;
 use git2::Oid;
@@ -75,15 +75,6 @@ pub fn try_nodes(
 ) -> Option<Vec<NodeStatus>> {
     let name = subcluster.to_owned();
     Some(try_request(session, working_copy, move |remote| remote.nodes(Some(&name)))?.rows)
-}
-
-/// The status of a proposal, or `None` if no server responds quickly.
-pub fn try_proposal(session: &Session, subcluster: &str, name: &str) -> Option<ProposalStatus> {
-    let subcluster = percent_encode(subcluster);
-    let name = percent_encode(name);
-    // The proposal may have been pushed to another server a moment ago.
-    let path = format!("/subclusters/{subcluster}/proposals/{name}?consistent");
-    try_request(session, &session.working_copy().ok()?, move |remote| remote.get(&path))
 }
 
 /// Sends this node's report, if a server responds quickly.

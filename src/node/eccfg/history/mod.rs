@@ -2,7 +2,6 @@
 
 pub mod changed_paths;
 mod range;
-pub mod reversal;
 mod times;
 
 use std::ffi::OsStr;
@@ -287,16 +286,20 @@ impl<'r> History<'r> {
 
     /// The index of the revision that is named as `12`, as `r12`, or by the start of its commit ID.
     fn position_of(&self, name: &str) -> Option<usize> {
-        let digits = name.strip_prefix('r').unwrap_or(name);
-        if digits.len() >= MIN_ID_DIGITS {
+        let Some(number) = plain_number(name) else {
             let prefix = name.to_ascii_lowercase();
-            return self.commits.iter().position(|id| id.to_string().starts_with(&prefix));
-        }
-        match digits.parse::<usize>() {
-            Ok(number @ 1..) => self.commits.len().checked_sub(number),
-            _ => None,
-        }
+            let is_named =
+                |id: &Oid| prefix.len() >= MIN_ID_DIGITS && id.to_string().starts_with(&prefix);
+            return self.commits.iter().position(is_named);
+        };
+        self.commits.len().checked_sub(number as usize).filter(|_| number > 0)
     }
+}
+
+/// The number of a revision that is named as `12` or `r12`.
+pub fn plain_number(text: &str) -> Option<u64> {
+    let digits = text.strip_prefix('r').unwrap_or(text);
+    digits.parse().ok().filter(|_| digits.len() < MIN_ID_DIGITS)
 }
 
 /// Formats a time in its own time zone: `2026-11-22 18:03:02 +0000`.

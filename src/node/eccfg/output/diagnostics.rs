@@ -6,31 +6,24 @@ use ecconfigd_api::{BLOCKED_WARNING, BLOCKS_WARNING};
 use ecconfigd_base::print;
 use ecconfigd_client as client;
 use ecconfigd_momentum::config::Severity;
-use ecconfigd_validation::{Report, human, human_styled};
+use ecconfigd_validation::{Report, human_styled};
 
 use super::color::Colors;
 use crate::commit::next_step::ServerMessages;
 use crate::session::Session;
 use crate::validate::Comparison;
 
-/// Prints the diagnostics for a change. With `--quiet`, prints only errors. Returns them without colors, so that
-/// the server's copies can be left out.
-pub fn print_diagnostics(
-    session: &Session,
-    comparison: &Comparison<'_>,
-    report: &Report,
-) -> String {
+/// Prints the diagnostics for a change. With `--quiet`, prints only errors.
+pub fn print_diagnostics(session: &Session, comparison: &Comparison<'_>, report: &Report) {
     let mut report = report.clone();
     if session.output.is_quiet {
         report.diagnostics.retain(|found| found.diagnostic.severity == Severity::Error);
     }
     let content = |path: &str| comparison.content(path);
-    let shown = human(&report, &content);
     let text = human_styled(&report, &content, Colors::text_style(&stderr()));
     if !text.is_empty() {
         print::styled_stderr_line(text.trim_end_matches('\n'));
     }
-    shown
 }
 
 /// Prints the server's messages about a push, except those already shown. Prints nothing for a push that will be

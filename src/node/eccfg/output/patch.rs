@@ -1,8 +1,9 @@
 //! Formats the differences between two trees as git does.
 
+use std::collections::BTreeSet;
+
 use ecconfigd_api::output::AffectedFile;
 use ecconfigd_base::print::{self, for_terminal, printable};
-use ecconfigd_git::diff::{Diff, PatchPart};
 use ecconfigd_git::lines::read_comparable;
 use ecconfigd_git::object_header::ObjectHeader;
 use ecconfigd_worktree::{Checkout, FileStatus, TreeFiles, write_tree};
@@ -12,7 +13,6 @@ use git2::{
 
 use super::color::{Highlight, PaintedText};
 use crate::Error;
-use crate::history::reversal;
 
 /// The width of a diffstat, in columns.
 const SUMMARY_WIDTH: usize = 80;
@@ -174,25 +174,19 @@ fn paint_file(mut patch: Patch<'_>, text: &mut PaintedText) -> Result<(), git2::
     })
 }
 
-/// Highlights the headers and the changed lines.
-pub fn painted(diff: &Diff) -> PaintedText {
-    let mut patch = PaintedText::default();
-    diff.print(|part, text| match part {
-        PatchPart::FileHeader => patch.paint(Highlight::FileHeader, text),
-        PatchPart::HunkHeader => patch.paint(Highlight::HunkHeader, text),
-        PatchPart::Removed => patch.paint(Highlight::Removed, text),
-        PatchPart::Added => patch.paint(Highlight::Added, text),
-        PatchPart::Context => patch.push(text),
-    });
-    patch
-}
-
 /// The `files` of `eccfg diff --format json`. `prefix` is their directory in the working copy.
 pub fn changed_files(prefix: &str, before: &TreeFiles, after: &TreeFiles) -> Vec<AffectedFile> {
-    let changed = reversal::changed_files(before, after).into_iter();
-    changed
-        .map(|(status, path)| AffectedFile::new(status.word(), &[prefix.as_bytes(), path].concat()))
-        .collect()
+    let paths: BTreeSet<&Vec<u8>> = before.keys().chain(after.keys()).collect();
+    let describe = |path: &Vec<u8>| {
+        let status = match (before.get(path), after.get(path)) {
+            (before, after) if before == after => return None,
+            (None, _) => FileStatus::Added,
+            (_, None) => FileStatus::Deleted,
+            _ => FileStatus::Modified,
+        };
+        Some(AffectedFile::new(status.word(), &[prefix.as_bytes(), path].concat()))
+    };
+    paths.into_iter().filter_map(describe).collect()
 }
 
 /// Highlights a patch received from another machine, and escapes its control characters even for a pipe.

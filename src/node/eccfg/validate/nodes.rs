@@ -43,6 +43,12 @@ pub fn mail_servers(session: &Session, working_copy: &WorkingCopy) -> Vec<NodePr
     profiles(rows)
 }
 
+/// The revisions of its subcluster and of `global` that a node's mail server has loaded, or else that are on its disk.
+pub fn loaded_release(row: &NodeStatus) -> Option<[u64; 2]> {
+    let [own, global] = [&row.own, &row.global].map(|half| half.loaded.or(half.revision));
+    Some([own?, global?])
+}
+
 /// One profile for each node.
 pub fn profiles(rows: Vec<NodeStatus>) -> Vec<NodeProfile> {
     let profile = |row: &NodeStatus| {

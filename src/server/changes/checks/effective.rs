@@ -6,16 +6,19 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ecconfigd_api::{CommitPreview, EffectiveDiff, PatchWarning, PreviewedSubcluster};
-use ecconfigd_git::diff::{Audience, DiffBuilder};
+use ecconfigd_api::{
+    CommitPreview, EffectiveDiff, PatchWarning, PreviewedFile, PreviewedSubcluster, Release,
+};
+use ecconfigd_git::diff::{Audience, DiffBuilder, PatchEntry};
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::browse::{changed_files, commit_of};
-use ecconfigd_repository::{Error, Quarantine, Subcluster, entries_between};
+use ecconfigd_repository::{Error, Quarantine, Subcluster, changed_paths, entries_between};
 use ecconfigd_validation::inspect_change;
 use git2::Repository;
 use parking_lot::Mutex;
 
+use super::ClusterFacts;
 use super::site_files::{RevisionTree, SiteFiles, with_global};
 use crate::ConfigStore;
 use crate::proposals::Review;
@@ -25,6 +28,8 @@ const MAX_SUBCLUSTERS: usize = 8;
 /// How long a summary waits for the others. They are computed one at a time, to limit memory use.
 pub(super) const MAX_WAIT: Duration = Duration::from_secs(3);
 
+/// Maximum number of files that a preview lists.
+const MAX_LISTED_FILES: usize = 1_000;
 /// Maximum number of entries in [`RecentComparisons`].
 const MAX_RECENT: usize = 8;
 
@@ -89,7 +94,7 @@ pub fn compare_proposal(
     review: &Review,
     is_visible: &dyn Fn(&str) -> bool,
 ) -> Vec<PreviewedSubcluster> {
-    compare_all(store, &RepositoryChange::of_proposal(review), is_visible)
+    compare_all(store, &RepositoryChange::of_proposal(review), is_visible, &|_| None)
 }
 
 /// What changes between two revisions, combined with the latest revisions of the other repositories. Blocks.
@@ -124,7 +129,7 @@ pub fn compare_revisions(
         return Ok(known.clone());
     }
 
-    let all = Arc::new(compare_all(store, &changes, &|_| true));
+    let all = Arc::new(compare_all(store, &changes, &|_| true, &|_| None));
     let is_complete = all.iter().take(MAX_SUBCLUSTERS).all(|preview| preview.error.is_none());
     // After a commit during the comparison, the result may not belong to the key.
     if is_complete && comparison_key(store, &changes[0]) == before {
@@ -154,6 +159,7 @@ fn comparison_key(store: &ConfigStore, change: &RepositoryChange<'_>) -> Compari
 /// Blocks.
 pub fn preview_commit(
     store: &ConfigStore,
+    cluster: &dyn ClusterFacts,
     halves: &[(&Subcluster, &RefCommand, &Quarantine)],
     is_visible: &dyn Fn(&str) -> bool,
 ) -> Result<CommitPreview, Error> {
@@ -162,49 +168,75 @@ pub fn preview_commit(
     let repositories = repositories.collect::<Result<Vec<_>, _>>()?;
     let mut builder = DiffBuilder::new(Audience::Reviewer { is_masked: true });
     let mut changes = Vec::new();
+    let mut files = Vec::new();
     for (&(subcluster, boot, _), repository) in halves.iter().zip(&repositories) {
         let entries = entries_between(repository, boot.old.into(), boot.new.into())?;
         let prefix = if changes.is_empty() { "" } else { "global/" };
         entries.iter().try_for_each(|entry| builder.add(repository, prefix, entry, None))?;
+        files.extend(entries.iter().map(|entry| previewed_file(subcluster, entry)));
+        let quarantined = Some(repository);
+        let paths = entries.iter().map(|entry| String::from_utf8_lossy(&entry.path).into());
+        let paths = paths.collect();
         changes.push(RepositoryChange {
             subcluster,
-            quarantined: Some(repository),
+            quarantined,
             base: boot.old,
             source: boot.new,
-            paths: entries
-                .iter()
-                .map(|entry| String::from_utf8_lossy(&entry.path).into())
-                .collect(),
+            paths,
         });
     }
 
     let diff = builder.finish();
+    files.truncate(MAX_LISTED_FILES);
     Ok(CommitPreview {
+        revisions: Vec::new(),
+        files,
         patch: diff.text(),
         patch_is_whole: !diff.hides_content,
         warnings: PatchWarning::all_of(&diff),
-        effective: compare_all(store, &changes, is_visible),
+        effective: compare_all(store, &changes, is_visible, &|name| cluster.released(name)),
         diff,
     })
 }
 
+fn previewed_file(subcluster: &Subcluster, entry: &PatchEntry) -> PreviewedFile {
+    let directory = if subcluster.name().as_str() == GLOBAL { "global/" } else { "" };
+    let status = match (entry.old, entry.new) {
+        (None, _) => "added",
+        (_, None) => "deleted",
+        _ => "modified",
+    };
+    let path = format!("{directory}{}", String::from_utf8_lossy(&entry.path));
+    PreviewedFile { path, status: status.to_owned() }
+}
+
+/// `released` returns the release to compare with, instead of the files that the changes are based on.
 fn compare_all(
     store: &ConfigStore,
     changes: &[RepositoryChange<'_>],
     is_visible: &dyn Fn(&str) -> bool,
+    released: &dyn Fn(&str) -> Option<Release>,
 ) -> Vec<PreviewedSubcluster> {
     let guard = store.checks.summary_lock.try_lock_for(MAX_WAIT);
+    let head = |name: &str| Some(store.get(name).ok()?.snapshot().head?.commit);
     let names = affected(store, changes, is_visible).into_iter().enumerate();
     let effective = names.map(|(index, name)| {
+        let stable = released(&name).filter(|release| {
+            head(&name) != Some(release.own.commit) || head(GLOBAL) != Some(release.global.commit)
+        });
         let diff = if guard.is_none() {
             Err(BUSY.to_owned())
         } else if index >= MAX_SUBCLUSTERS {
             Err(format!("only {MAX_SUBCLUSTERS} subclusters are compared"))
         } else {
-            try_compare(store, &name, changes).ok_or_else(|| FAILED.to_owned())
+            // Only logged, because a reviewer must still get the patch.
+            compare(store, &name, changes, stable).map_err(|error| {
+                tracing::debug!("cannot compute the effective changes for {name}: {error}");
+                FAILED.to_owned()
+            })
         };
         let error = diff.as_ref().err().cloned();
-        PreviewedSubcluster { subcluster: name, diff: diff.ok(), error }
+        PreviewedSubcluster { subcluster: name, stable, diff: diff.ok(), error }
     });
     effective.collect()
 }
@@ -236,45 +268,28 @@ fn summarize(
     changes: &[RepositoryChange<'_>],
     is_visible: &dyn Fn(&str) -> bool,
 ) -> Vec<String> {
-    let names = affected(store, changes, is_visible);
-    let global = change_of(changes, GLOBAL);
-    let Some(_guard) = store.checks.summary_lock.try_lock_for(MAX_WAIT) else {
-        return vec![BUSY.to_owned()];
-    };
-
+    let all = compare_all(store, changes, is_visible, &|_| None);
+    let is_global = change_of(changes, GLOBAL).is_some();
     let mut lines = Vec::new();
-    for name in names.iter().take(MAX_SUBCLUSTERS) {
-        let prefix = if global.is_some() { format!("{name}: ") } else { String::new() };
-        let diff = try_compare(store, name, changes);
-        let summary = diff.map_or_else(|| vec![FAILED.to_owned()], |diff| diff.summary());
-        lines.extend(summary.iter().map(|line| format!("{prefix}{line}")));
+    for PreviewedSubcluster { subcluster, diff, error, .. } in all.iter().take(MAX_SUBCLUSTERS) {
+        let prefix = if is_global { format!("{subcluster}: ") } else { String::new() };
+        let summary = diff.iter().flat_map(EffectiveDiff::summary).chain(error.clone());
+        lines.extend(summary.map(|line| format!("{prefix}{line}")));
     }
-    if names.len() > MAX_SUBCLUSTERS && !lines.is_empty() {
-        lines
-            .push(format!("subclusters that were not compared: {}", names.len() - MAX_SUBCLUSTERS));
+    if all.len() > MAX_SUBCLUSTERS && !lines.is_empty() {
+        lines.push(format!("subclusters that were not compared: {}", all.len() - MAX_SUBCLUSTERS));
     }
     lines
-}
-
-/// Only logs a failure, because a reviewer must still get the patch.
-fn try_compare(
-    store: &ConfigStore,
-    name: &str,
-    changes: &[RepositoryChange<'_>],
-) -> Option<EffectiveDiff> {
-    let diff = compare(store, name, change_of(changes, name), change_of(changes, GLOBAL));
-    diff.map_err(|error| {
-        tracing::debug!("cannot compute the effective changes for {name}: {error}")
-    })
-    .ok()
 }
 
 fn compare(
     store: &ConfigStore,
     name: &str,
-    own: Option<&RepositoryChange<'_>>,
-    global: Option<&RepositoryChange<'_>>,
+    changes: &[RepositoryChange<'_>],
+    stable: Option<Release>,
 ) -> Result<EffectiveDiff, Error> {
+    let own = change_of(changes, name);
+    let global = change_of(changes, GLOBAL);
     let subcluster = store.get(name)?;
     let head = subcluster.snapshot().head.map_or(Id::ZERO, |head| head.commit);
     let mut changed = own.map(|change| change.paths.clone()).unwrap_or_default();
@@ -284,7 +299,7 @@ fn compare(
 
     subcluster.read(|repository| {
         with_global(store, |latest| {
-            let list = |commit: fn(&RepositoryChange<'_>) -> Id| -> Result<_, Error> {
+            let trees = |commit: fn(&RepositoryChange<'_>) -> Id| -> Result<_, Error> {
                 let repository = own.and_then(|change| change.quarantined).unwrap_or(repository);
                 let own = RevisionTree::of(repository, own.map_or(head, commit))?;
                 let global = match (latest, global) {
@@ -294,10 +309,24 @@ fn compare(
                     }
                     _ => latest,
                 };
-                SiteFiles::list(Some(own), global, &store.checks.analyses)
+                Ok((own, global))
             };
-            let before = list(|change| change.base)?;
-            let after = before.with_versions(list(|change| change.source)?, &changed);
+            let (mut old, mut old_global) = trees(|change| change.base)?;
+            let (new, new_global) = trees(|change| change.source)?;
+            let mut changed = changed.clone();
+            if let (Some(stable), Some(global)) = (stable, new_global) {
+                old = RevisionTree::of(new.repository, stable.own.commit)?;
+                let stable_global = RevisionTree::of(global.repository, stable.global.commit)?;
+                old_global = Some(stable_global);
+                changed = changed_paths(new.repository, old.tree, new.tree)?;
+                let in_global = changed_paths(global.repository, stable_global.tree, global.tree)?;
+                changed.extend(in_global.iter().map(|path| format!("{GLOBAL}/{path}")));
+            }
+
+            let analyses = &store.checks.analyses;
+            let before = SiteFiles::list(Some(old), old_global, analyses)?;
+            let source = SiteFiles::list(Some(new), new_global, analyses)?;
+            let after = before.with_versions(source, &changed);
             let diff = inspect_change(&before, &after, &changed, &[], None);
             Ok(diff.map_err(io::Error::other)?)
         })

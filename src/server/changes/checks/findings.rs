@@ -44,7 +44,10 @@ impl Findings {
     pub(super) fn with_content(report: &Report, content: &Content<'_>) -> Self {
         let mut found: Vec<&FileDiagnostic> = report.diagnostics.iter().collect();
         found.iter().for_each(|found| METRICS.validation.count(found.diagnostic.severity.into()));
-        found.sort_by_key(|found| std::cmp::Reverse(found.diagnostic.severity));
+        // The user is asked about the diagnostics that need consent, so other warnings must not push them out.
+        found.sort_by_key(|found| {
+            std::cmp::Reverse((found.diagnostic.severity, found.diagnostic.code.needs_consent()))
+        });
         let Some(worst) = found.first() else { return Self::default() };
         let mut summary = summarize(worst, content);
         let more = found.len() - 1;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use ecconfigd_api::{Inspection, ReleaseId, ValueOrigin};
+use ecconfigd_api::{Inspection, NodeReport, ReleaseId, ValueOrigin};
 use ecconfigd_evaluate::NodeProfile;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
@@ -32,6 +32,29 @@ pub struct InspectionRequest {
 }
 
 impl InspectionRequest {
+    /// Unless it names a revision, makes a query about one node use the release that this node has reported. Returns a
+    /// warning if the answer will be about other files.
+    pub fn follow_node<'r>(
+        &mut self,
+        store: &ConfigStore,
+        name: &str,
+        mut reports: impl Iterator<Item = &'r NodeReport>,
+    ) -> Option<String> {
+        let node =
+            self.node.as_ref().filter(|_| self.revision.or(self.global_revision).is_none())?;
+        let report = reports
+            .find(|report| report.subcluster == name && report.node.eq_ignore_ascii_case(node));
+        let release = report.and_then(|report| {
+            let number = |name, commit| store.get(name).ok()?.revision_of(commit);
+            let loaded = report.agent.loaded.unwrap_or(report.agent.checked_out);
+            Some((number(name, loaded.own)?, number(GLOBAL, loaded.global)?))
+        });
+        (self.revision, self.global_revision) = release.unzip();
+        release.is_none().then(|| {
+            format!("this is about the newest revision, because it is not known what {node} runs")
+        })
+    }
+
     /// Runs the query for these reported nodes. The inner error means that the query is at fault. Blocks.
     ///
     /// # Errors

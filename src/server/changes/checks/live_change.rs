@@ -12,7 +12,9 @@ use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::config::Severity;
 use ecconfigd_policy::access::Actor;
 use ecconfigd_repository::{Error, Subcluster, changed_entries, changed_paths};
-use ecconfigd_settings::{RuleSurvey, SETTINGS_NAME, Settings, SettingsProblem};
+use ecconfigd_settings::{
+    RuleSurvey, SETTINGS_NAME, Settings, SettingsProblem, ValidationSettings,
+};
 use ecconfigd_validation::{FileDiagnostic, MAX_KEY_SEARCH, Report, counted, new_private_key};
 use git2::{FileMode, Repository};
 
@@ -198,6 +200,44 @@ impl LiveChange<'_> {
         }))
     }
 
+    /// The problems that neither the files before the change nor those on the nodes have. The undo of a stopped change
+    /// would otherwise seem to close a listener that no mail server has opened.
+    fn compare<'t>(
+        &'t self,
+        name: &str,
+        trees: [SiteTrees<'t>; 2],
+        edited: Option<&[String]>,
+        policy: &ValidationSettings,
+    ) -> Result<Option<SiteChange<'t>>, Error> {
+        let checks = &self.store.checks;
+        let Some(mut change) = checks.compare(name, self.cluster, trees, edited, policy)? else {
+            return Ok(None);
+        };
+        let released = self.cluster.and_then(|cluster| cluster.released(name));
+        let Some(released) = released.filter(|_| !change.report.diagnostics.is_empty()) else {
+            return Ok(Some(change));
+        };
+
+        let [before, after] = trees;
+        let at = |tree: Option<RevisionTree<'t>>, commit| {
+            tree.map(|tree| RevisionTree::of(tree.repository, commit)).transpose()
+        };
+        let own = at(before.own, released.own.commit)?;
+        let global = at(before.global, released.global.commit)?;
+        let ids = |trees: [Option<RevisionTree<'_>>; 2]| trees.map(|tree| tree?.tree);
+        if ids([own, global]) != ids([before.own, before.global]) {
+            let trees = [SiteTrees { own, global }, after];
+            let on_nodes = checks.compare(name, self.cluster, trees, None, policy)?;
+            let place = |found: &FileDiagnostic| {
+                (found.file.clone(), found.diagnostic.span, found.diagnostic.code)
+            };
+            let new = on_nodes.iter().flat_map(|change| &change.report.diagnostics);
+            let new: HashSet<_> = new.map(place).collect();
+            change.report.diagnostics.retain(|found| new.contains(&place(found)));
+        }
+        Ok(Some(change))
+    }
+
     /// Validates a change to a subcluster together with `global`, or to `global` by itself, under the previous settings.
     fn check_site(
         &self,
@@ -210,7 +250,7 @@ impl LiveChange<'_> {
         if policy.is_off() && name != GLOBAL {
             return Ok(Default::default());
         }
-        let change = self.store.checks.compare(name, self.cluster, trees, edited, policy)?;
+        let change = self.compare(name, trees, edited, policy)?;
         let Some(SiteChange { report, files }) = change else { return Ok(Default::default()) };
         Ok((Findings::new(&report, &files), report))
     }
@@ -240,7 +280,7 @@ impl LiveChange<'_> {
             site(new, RevisionTree::of(other.repository, other.new)?),
         ];
         let name = if is_global { other.subcluster.name() } else { self.subcluster.name() };
-        let change = self.store.checks.compare(name.as_str(), self.cluster, trees, None, policy)?;
+        let change = self.compare(name.as_str(), trees, None, policy)?;
         let Some(SiteChange { mut report, files }) = change else {
             return Ok(Default::default());
         };
@@ -284,9 +324,7 @@ impl LiveChange<'_> {
                 let own = RevisionTree::of(repository, head.commit)?;
                 let trees =
                     globals.map(|global| SiteTrees { own: Some(own), global: Some(global) });
-                let compare = |policy| {
-                    self.store.checks.compare(name.as_str(), self.cluster, trees, edited, policy)
-                };
+                let compare = |policy| self.compare(name.as_str(), trees, edited, policy);
                 let Some(SiteChange { files, mut report }) = compare(policy)? else {
                     return Ok(());
                 };

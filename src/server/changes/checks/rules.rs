@@ -3,6 +3,7 @@
 use std::collections::{HashMap, HashSet};
 use std::fmt;
 
+use ecconfigd_api::Release;
 use ecconfigd_base::time::time_zone;
 use ecconfigd_evaluate::NodeProfile;
 use ecconfigd_momentum::config::{Code, Diagnostic};
@@ -25,6 +26,9 @@ pub trait ClusterFacts: Sync {
 
     /// The keys for the secrets of a subcluster. It does not wait for those that this server lacks.
     fn secret_keys(&self, subcluster: &str) -> SubclusterKeys;
+
+    /// The release that all nodes of a subcluster are assigned. For `global`, its revision that is stable everywhere.
+    fn released(&self, subcluster: &str) -> Option<Release>;
 
     /// Whether an administrator has this account name.
     fn has_administrator(&self, account: &str) -> bool;
@@ -107,6 +111,10 @@ mod tests {
 
         fn secret_keys(&self, _: &str) -> SubclusterKeys {
             SubclusterKeys::default()
+        }
+
+        fn released(&self, _: &str) -> Option<Release> {
+            None
         }
 
         fn has_administrator(&self, account: &str) -> bool {

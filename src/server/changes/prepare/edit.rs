@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use ecconfigd_api::{FileOperation, SelectedPart};
+use ecconfigd_api::FileOperation;
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_repository::{Author, BOOT, Quarantine, Subcluster, browse, new_objects, signature};
 use git2::{ObjectType, Oid, Repository};
@@ -10,7 +10,7 @@ use git2::{ObjectType, Oid, Repository};
 use super::earlier_settings::tree_with_settings_of;
 use super::overlay::{OverlaidFiles, overlaid_tree};
 use super::undo::undone_tree;
-use super::{Error, MergedFile, file_operations};
+use super::{Error, MergedFile, SelectedPart, file_operations};
 
 /// The files of a new revision.
 #[derive(Clone, Copy)]

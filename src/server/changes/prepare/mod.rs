@@ -13,6 +13,7 @@ mod overlay;
 mod pick;
 mod replicable;
 mod saved_files;
+mod selected;
 mod selection;
 #[cfg(test)]
 mod tests;
@@ -29,8 +30,9 @@ pub use self::overlay::{OverlaidFiles, OverlaidSecrets};
 pub use self::pick::{MergedFile, MergedRevision, PickedSecrets, cherry_pick};
 pub use self::replicable::make_replicable;
 pub use self::saved_files::{PreparedSave, SavedFile, saved_files};
-pub use self::selection::{ChangeHistory, ChangeSelection};
-pub use self::undo::{is_exact_undo, is_undone, undo_conflicts};
+pub use self::selected::{ChangeSelection, SelectedPart, SelectedSpan};
+pub use self::selection::ChangeHistory;
+pub use self::undo::{effect, undo_conflicts};
 use ecconfigd_repository::{Quarantine, RefUpdate};
 use ecconfigd_state::RefTransaction;
 

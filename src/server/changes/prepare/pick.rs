@@ -1,18 +1,18 @@
-//! Merges a change of one subcluster into the newest files of another, as `eccfg cherry-pick` does.
+//! Merges a change of one subcluster into the newest files of another.
 
 use std::collections::BTreeSet;
 
-use ecconfigd_api::{NumberedCommit, SelectedSpan};
-use ecconfigd_base::print::printable;
-use ecconfigd_git::merge::revision::{self, CherryPick, PickSide};
+use ecconfigd_base::message::Message;
+use ecconfigd_base::print::{printable, printable_truncated_list};
+use ecconfigd_git::merge::revision::{self, CherryPick};
 use ecconfigd_git::object_header::ObjectHeader;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_git::tree_files::TreeFiles;
 use ecconfigd_repository::{Subcluster, add_objects, new_objects};
 use git2::Repository;
 
-use super::Error;
 use super::undo::conflicting_paths;
+use super::{Error, SelectedSpan};
 
 /// Maximum size of all changed files, in bytes.
 const MAX_BYTES: usize = 64 << 20;
@@ -20,16 +20,12 @@ const MAX_BYTES: usize = 64 << 20;
 /// What merging a revision changes. Neither changes nor conflicts mean that it is already applied.
 #[derive(Debug)]
 pub struct MergedRevision {
-    /// The revision that the changes are based on.
-    pub parent: u64,
     /// The changed files. Empty if there are conflicts.
     pub changes: Vec<MergedFile>,
     /// The paths that are in conflict.
     pub conflicts: Vec<String>,
-    /// The secrets that are missing from `changes`, because they have not been encrypted for the target.
-    pub pending_secrets: Vec<String>,
-    /// The last revision of the change in its own subcluster.
-    pub origin: NumberedCommit,
+    /// The revisions of the change in its own subcluster.
+    pub origin: SelectedSpan,
 }
 
 /// A file that a merge changes.
@@ -59,14 +55,15 @@ pub trait PickedSecrets {
     fn reencrypt(&self, commit: Id, names: &[String]) -> Result<Option<Vec<String>>, Self::Error>;
 }
 
-/// Applies a change of `source` to `target`. Blocks.
+/// Applies a change of `source` to `target`: all of it, or what it does to `paths`. Blocks.
 ///
 /// # Errors
-/// An error from `secrets`, or if an object cannot be read.
+/// An error from `secrets`, if the change touches none of `paths`, or if an object cannot be read.
 pub fn cherry_pick<S: PickedSecrets>(
     source: &Subcluster,
     target: &Subcluster,
     change: SelectedSpan,
+    paths: &[String],
     secrets: &S,
 ) -> Result<MergedRevision, S::Error> {
     source.check_not_in_conflict()?;
@@ -76,24 +73,35 @@ pub fn cherry_pick<S: PickedSecrets>(
     let repository = new_objects::in_memory(repository)?;
     add_objects(&repository.odb().map_err(Error::from)?, &source.objects())?;
 
-    let locate = |side| match side {
-        PickSide::Source(commit) => (source, Id::from(commit)),
-        PickSide::Target(commit) => (target, Id::from(commit)),
-    };
+    let is_selected = |file: &[u8]| paths.is_empty() || paths.iter().any(|path| covers(path, file));
     let commits = [change.parent, change.commit];
-    let same = |sides: [PickSide; 2]| secrets.same(sides.map(locate));
-    let mut pick = CherryPick::new(&repository, commits, head.commit.into(), |_| true, same)
-        .map_err(Error::from)??;
+    let mut pick =
+        CherryPick::new(&repository, commits, head.commit, is_selected).map_err(Error::from)?;
+    let parent = if change.parent.is_zero() { change.commit } else { change.parent };
+    let sides = [(source, parent), (source, change.commit), (target, head.commit)];
+    pick.match_secrets(sides, |sides| secrets.same(sides))?;
+    if pick.is_empty() && !paths.is_empty() {
+        let origin = format!("{}:{}", source.name(), change.last);
+        let paths = Vec::from_iter(paths.iter().map(|path| path.clone().into_bytes()));
+        let message = Message::new(format!(
+            "{origin} does not change {}",
+            printable_truncated_list(&paths, 10)
+        ))
+        .hint(format!("to apply all its changes, run `eccfg cherry-pick {origin}`"))
+        .hint("to choose the subcluster that gets them, add `--subcluster NAME`");
+        return Err(Error::Inapplicable(message).into());
+    }
 
     // A trial merge comes first, because encrypting is audited and may create a key. Neither should
     // happen for a change that conflicts or is already applied.
     let mut merged = pick.merge(&repository).map_err(Error::from)?;
-    let mut pending_secrets = pick.foreign_secrets();
-    if !merged.conflicts.is_empty() || merged.files == pick.onto {
-        pending_secrets.clear();
-    } else if let Some(ciphertexts) = secrets.reencrypt(change.commit, &pending_secrets)? {
-        for (name, ciphertext) in pending_secrets.drain(..).zip(ciphertexts) {
-            pick.set_secret(&name, repository.blob(ciphertext.as_bytes()).map_err(Error::from)?);
+    let foreign = pick.foreign_secrets();
+    if merged.conflicts.is_empty()
+        && merged.files != pick.onto
+        && let Some(ciphertexts) = secrets.reencrypt(change.commit, &foreign)?
+    {
+        for (name, ciphertext) in foreign.iter().zip(ciphertexts) {
+            pick.set_secret(name, repository.blob(ciphertext.as_bytes()).map_err(Error::from)?);
         }
         merged = pick.merge(&repository).map_err(Error::from)?;
     }
@@ -103,12 +111,14 @@ pub fn cherry_pick<S: PickedSecrets>(
     if conflicts.is_empty() {
         changes = changed_files(&repository, &pick.onto, &merged.files)?;
     }
-    let pending: BTreeSet<&str> = pending_secrets.iter().map(String::as_str).collect();
-    changes.retain(|file| {
-        revision::secret_name(file.path.as_bytes()).is_none_or(|name| !pending.contains(name))
-    });
-    let origin = NumberedCommit { commit: change.commit, revision: change.last };
-    Ok(MergedRevision { parent: head.revision, changes, conflicts, pending_secrets, origin })
+    Ok(MergedRevision { changes, conflicts, origin: change })
+}
+
+/// Whether `path` names a file, a directory that has it, or its plaintext.
+fn covers(path: &str, file: &[u8]) -> bool {
+    let rest = file.strip_prefix(path.as_bytes());
+    rest.is_some_and(|rest| matches!(rest, [] | [b'/', ..]))
+        || revision::secret_name(file) == Some(path)
 }
 
 fn changed_files(
@@ -197,21 +207,20 @@ mod tests {
         };
         let history = ChangeHistory { store: &store, record: &|_, _| None };
         let pick = |number, secrets| {
-            let change = history.revision("staging", number).unwrap().changes.parts[0].spans[0];
-            cherry_pick(&staging, &west, change, &secrets).unwrap()
+            let change = history.revision("staging", number).unwrap().parts[0].spans[0];
+            cherry_pick(&staging, &west, change, &[], &secrets).unwrap()
         };
 
         assert_eq!(pick(1, FixedSecrets(true)).conflicts, ["a"]);
         let preview = pick(2, FixedSecrets(false));
-        assert_eq!(files(&preview), ["a=x\n2\ny\n"]);
-        assert_eq!(preview.pending_secrets, ["k"]);
+        assert_eq!(files(&preview), ["a=x\n2\ny\n", "k.age=old"]);
         let picked = pick(2, FixedSecrets(true));
         assert_eq!(files(&picked), ["a=x\n2\ny\n", "k.age=new k"]);
-        assert_eq!(picked.origin.revision, 2);
+        assert_eq!(picked.origin.last, 2);
 
         let author = &Author { who: "admin".into(), from: "localhost".into(), when: 0 };
         let changes = NewFiles::Merged(&picked.changes);
-        let prepared = commit(&west, picked.parent, changes, author, "Pick", dir.path());
+        let prepared = commit(&west, 2, changes, author, "Pick", dir.path());
         let (command, quarantine) = prepared.unwrap().unwrap();
         let repository = quarantine.repository(&west).unwrap();
         let tree = repository.find_commit(command.new.into()).unwrap().tree_id();

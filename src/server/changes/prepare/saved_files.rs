@@ -19,6 +19,8 @@ pub struct SavedFile {
     pub path: String,
     /// The content.
     pub content: Vec<u8>,
+    /// Why the file was saved, for the commit message. Usually empty.
+    pub reason: String,
 }
 
 /// A commit of saved files.
@@ -118,10 +120,14 @@ fn without_node_files<'r>(
 
 fn message(files: &[Arc<SavedFile>]) -> String {
     match files {
-        [file] => format!("Running configuration of {}\n", file.node),
+        [file] if file.reason.is_empty() => format!("Running configuration of {}\n", file.node),
+        [file] => format!("{}\n", file.reason),
         files => {
-            let nodes: String = files.iter().map(|file| format!("{}\n", file.node)).collect();
-            format!("Running configurations of {} nodes\n\n{nodes}", files.len())
+            let line = |file: &Arc<SavedFile>| {
+                format!("{} {}", file.node, file.reason).trim_end().to_owned()
+            };
+            let nodes = Vec::from_iter(files.iter().map(line)).join("\n");
+            format!("Running configurations of {} nodes\n\n{nodes}\n", files.len())
         }
     }
 }

@@ -1,8 +1,8 @@
-//! Decides which revisions a revert, a rollback or a cherry-pick acts on. They are always those of whole changes.
+//! Decides which revisions an undo, a rollback or a cherry-pick acts on. They are always those of whole changes.
 
 use std::collections::BTreeMap;
 
-use ecconfigd_api::{NumberedCommit, RolloutStop, SelectedChanges, SelectedPart, SelectedSpan};
+use ecconfigd_api::{NumberedCommit, RolloutStop};
 use ecconfigd_base::message::Message;
 use ecconfigd_fleet::rollout::{ChangePart, CommittedChange, reverted};
 use ecconfigd_git::protocol::Id;
@@ -10,7 +10,7 @@ use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::{Subcluster, browse};
 use ecconfigd_settings::SETTINGS_NAME;
 
-use super::Error;
+use super::{ChangeSelection, Error, SelectedPart, SelectedSpan};
 use crate::{ConfigStore, is_settings_only};
 
 /// How many undone changes an undo records. A stop with more than these ends because its files are restored.
@@ -22,15 +22,6 @@ pub struct ChangeHistory<'a> {
     pub store: &'a ConfigStore,
     /// Returns the change that moved `boot` of a subcluster to a commit.
     pub record: &'a dyn Fn(&str, Id) -> Option<CommittedChange>,
-}
-
-/// Selected changes.
-#[derive(Debug)]
-pub struct ChangeSelection {
-    /// Their revisions.
-    pub changes: SelectedChanges,
-    /// What the change that undoes them has to record: the last commit of each part that still exists.
-    pub ids: Vec<Id>,
 }
 
 /// A change, as it is found in the history of one subcluster.
@@ -85,7 +76,7 @@ impl ChangeHistory<'_> {
             ));
         }
         let selection = self.select(&later, recorded_ids(&later), Settings::Keep)?;
-        if selection.changes.parts.iter().any(|part| !part.spans.is_empty()) {
+        if selection.parts.iter().any(|part| !part.spans.is_empty()) {
             return Ok(selection);
         }
         // Nothing but the settings has changed, so they are what the user means.
@@ -98,7 +89,7 @@ impl ChangeHistory<'_> {
     /// [`Error::Inapplicable`] if the changes cannot be undone as one, or another error if a repository cannot be read.
     pub fn stopped(&self, stop: &RolloutStop) -> Result<ChangeSelection, Error> {
         let own = stop.own_range().map(|range| (stop.subcluster.as_str(), range));
-        let global = stop.global_range(&[]).map(|range| (GLOBAL, range));
+        let global = stop.global_range().map(|range| (GLOBAL, range));
         let mut stopped = Vec::new();
         let mut later = Vec::new();
         for (name, range) in own.into_iter().chain(global) {
@@ -175,8 +166,7 @@ impl ChangeHistory<'_> {
                      subclusters",
                 )
                 .hint(format!(
-                    "revert them one at a time, beginning with `eccfg revert-revision --global \
-                     {newest}`"
+                    "undo them one at a time, beginning with `eccfg undo --global {newest}`"
                 )),
             ));
         }
@@ -188,7 +178,7 @@ impl ChangeHistory<'_> {
         parts.sort_by_key(|part| part.subcluster == GLOBAL);
         ids.truncate(MAX_RECORDED);
         let is_settings_only = self.is_settings_only(&parts)?;
-        Ok(ChangeSelection { changes: SelectedChanges { parts, is_settings_only }, ids })
+        Ok(ChangeSelection { parts, is_settings_only, ids })
     }
 
     fn is_settings_only(&self, parts: &[SelectedPart]) -> Result<bool, Error> {
@@ -243,7 +233,6 @@ impl ChangeHistory<'_> {
             spans,
             kept,
             reencrypted: Vec::new(),
-            is_undone_half: false,
         })
     }
 }

@@ -4,14 +4,12 @@ use ecconfigd_api::{NumberedCommit, Release, RolloutStop};
 use ecconfigd_fleet::rollout::{ChangeOptions, ChangePart, CommittedChange};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_git::tree_files::{FILE, FileVersion, read_tree, write_tree};
-use ecconfigd_repository::{Author, BOOT, new_objects};
+use ecconfigd_repository::{BOOT, new_objects};
 use git2::Repository;
 use tempfile::TempDir;
 
 use super::undo::undone_tree;
-use super::{
-    ChangeHistory, ChangeSelection, Error, NewFiles, commit, is_exact_undo, undo_conflicts,
-};
+use super::{ChangeHistory, ChangeSelection, Error, undo_conflicts};
 use crate::ConfigStore;
 
 /// The repositories `east`, `west` and `global`, each with an empty first revision.
@@ -87,7 +85,7 @@ impl Site {
     /// All files of the selected repositories after the undo, such as `west:a=1 global:`.
     fn undone(&self, selection: &ChangeSelection) -> String {
         let mut words = Vec::new();
-        for part in &selection.changes.parts {
+        for part in &selection.parts {
             let path = self.directory.path().join(&part.subcluster);
             let repository = new_objects::in_memory(Repository::open_bare(path).unwrap()).unwrap();
             let tree = undone_tree(&repository, part).unwrap();
@@ -176,7 +174,7 @@ fn settings_are_never_undone_along_with_other_changes() {
     for name in ["west", "global"] {
         let rollback = site.select(|history| history.after(name, 1)).unwrap();
         assert_eq!(site.undone(&rollback), "west: global:ecconfigd.conf=3");
-        assert!(rollback.changes.parts[1].revisions().eq([3]));
+        assert!(rollback.parts[1].revisions().eq([3]));
     }
     let only_settings = site.select(|history| history.after("global", 3)).unwrap();
     assert_eq!(site.undone(&only_settings), "global:ecconfigd.conf=2,g=1");
@@ -190,7 +188,7 @@ fn rollback_never_leaves_a_part_of_a_change() {
     let error = |name, revision| site.select(|history| history.after(name, revision)).unwrap_err();
     assert!(error("west", 2).to_string().contains("revisions 2 to 3 of west are one change"));
     assert!(error("global", 1).to_string().contains("they change several subclusters"));
-    assert!(error("global", 1).to_string().contains("`eccfg revert-revision --global 3`"));
+    assert!(error("global", 1).to_string().contains("`eccfg undo --global 3`"));
 }
 
 #[test]
@@ -220,29 +218,24 @@ fn later_change_to_the_other_half_is_a_conflict() {
     site.change("global:g=2");
     let selection = site.select(|history| history.after("west", 1)).unwrap();
     let global = site.store().get("global").unwrap();
-    assert_eq!(undo_conflicts(&global, &selection.changes.parts[1]).unwrap(), ["g"]);
-    assert!(is_exact_undo(&global, &selection.changes.parts[1], None).is_err());
+    assert_eq!(undo_conflicts(&global, &selection.parts[1]).unwrap(), ["g"]);
 }
 
 #[test]
-fn push_undoes_a_change_only_if_it_has_exactly_the_undone_files() {
-    let mut site = Site::new();
-    site.change("west:a=1");
-    site.change("west:b=1");
-    let part = |revision| {
-        site.select(|history| history.revision("west", revision)).unwrap().changes.parts.remove(0)
+fn change_is_undone_only_if_nothing_of_it_is_left() {
+    // Each letter becomes a line of the file.
+    let is_undone = |file: &str, versions: [&str; 3]| {
+        let site = Site::new();
+        for letters in versions {
+            let content: String = letters.chars().flat_map(|letter| [letter, '\n']).collect();
+            site.commit("global", &format!("{file}={content}"));
+        }
+        super::effect(&site.store(), "global", 3, 4).unwrap().is_undone
     };
-    let [second, third] = [2, 3].map(part);
-    let store = site.store();
-    let west = store.get("west").unwrap();
-    let author = Author { who: "admin".into(), from: "localhost".into(), when: 0 };
-    let spool = tempfile::tempdir().unwrap();
-    let files = NewFiles::Undone(&second);
-    let (boot, quarantine) =
-        commit(&west, 3, files, &author, "Undo", spool.path()).unwrap().unwrap();
-
-    let pushed = Some((boot.new, &quarantine));
-    assert!(is_exact_undo(&west, &second, pushed).unwrap());
-    assert!(!is_exact_undo(&west, &third, pushed).unwrap());
-    assert!(!is_exact_undo(&west, &second, None).unwrap());
+    assert!(is_undone("a.conf", ["abcde", "Xbcde", "abcde"]));
+    assert!(is_undone("a.conf", ["abcde", "Xbcde", "abcdY"]), "another change does not hide it");
+    assert!(!is_undone("a.conf", ["abcde", "Xbcde", "XbcdY"]));
+    assert!(!is_undone("a.conf", ["abcde", "Xbcde", "Ybcde"]), "a fix is not an undo");
+    assert!(!is_undone("a.conf", ["abcde", "abcde", "abcdY"]));
+    assert!(!is_undone("ecconfigd.conf", ["abcde", "Xbcde", "abcde"]));
 }

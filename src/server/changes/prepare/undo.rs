@@ -1,14 +1,16 @@
-//! Undoes selected changes, and verifies a push that claims to undo them.
+//! Undoes selected changes.
 
-use ecconfigd_api::SelectedPart;
+use ecconfigd_api::{NumberedCommit, RevisionEffect};
 use ecconfigd_git::merge::MergeResult;
 use ecconfigd_git::merge::revision::{self, tree_of};
-use ecconfigd_git::protocol::Id;
 use ecconfigd_git::tree_files::write_tree;
-use ecconfigd_repository::{Quarantine, Subcluster, new_objects};
+use ecconfigd_momentum::GLOBAL;
+use ecconfigd_repository::{Subcluster, browse, new_objects};
+use ecconfigd_settings::SETTINGS_NAME;
 use git2::{Oid, Repository};
 
-use super::Error;
+use super::{ChangeHistory, Error, SelectedPart};
+use crate::ConfigStore;
 
 /// The paths in which later revisions keep the selected ones from being undone. Blocks.
 pub fn undo_conflicts(subcluster: &Subcluster, part: &SelectedPart) -> Result<Vec<String>, Error> {
@@ -16,47 +18,37 @@ pub fn undo_conflicts(subcluster: &Subcluster, part: &SelectedPart) -> Result<Ve
     Ok(conflicting_paths(&merge(&repository, part)?))
 }
 
-/// Whether later revisions have left nothing of the selected ones. `None` if they have changed the same lines. Blocks.
-pub fn is_undone(subcluster: &Subcluster, part: &SelectedPart) -> Result<Option<bool>, Error> {
-    let repository = new_objects::in_memory(Repository::open_bare(subcluster.path())?)?;
-    let merged = merge(&repository, part)?;
-    if !merged.conflicts.is_empty() {
-        return Ok(None);
-    }
-    Ok(Some(write_tree(&repository, &merged.files)? == tree_of(&repository, part.newest.commit)?))
-}
-
-/// Whether `pushed` undoes the selected revisions and does nothing else. Without a commit, they must be undone already.
-/// Blocks.
+/// What is left of `revision` in the revision `at`. Blocks.
 ///
 /// # Errors
-/// [`Error::Inapplicable`] if the revisions cannot be undone, or another error if an object cannot be read.
-pub fn is_exact_undo(
-    subcluster: &Subcluster,
-    part: &SelectedPart,
-    pushed: Option<(Id, &Quarantine)>,
-) -> Result<bool, Error> {
+/// If a revision does not exist or cannot be read.
+pub fn effect(
+    store: &ConfigStore,
+    name: &str,
+    revision: u64,
+    at: u64,
+) -> Result<RevisionEffect, Error> {
+    let subcluster = store.get(name)?;
+    let mut selection = ChangeHistory { store, record: &|_, _| None }.revision(name, revision)?;
     let repository = new_objects::in_memory(Repository::open_bare(subcluster.path())?)?;
-    let undone = undone_tree(&repository, part)?;
-    let Some((commit, quarantine)) = pushed else {
-        return Ok(undone == tree_of(&repository, part.newest.commit)?);
+    let mut part = selection.parts.remove(0);
+    // The commit that ends a freeze would otherwise seem to undo the one that started it.
+    part.kept = (name == GLOBAL).then(|| SETTINGS_NAME.to_owned());
+    let mut is_missing_from = |revision| -> Result<bool, Error> {
+        part.newest =
+            NumberedCommit { commit: browse::commit_of(&subcluster, revision)?.into(), revision };
+        let merged = merge(&repository, &part)?;
+        let newest = tree_of(&repository, part.newest.commit)?;
+        Ok(merged.conflicts.is_empty() && write_tree(&repository, &merged.files)? == newest)
     };
-    let quarantined = quarantine.repository(subcluster)?;
-    let commit = quarantined.find_commit(commit.into())?;
-    Ok(commit.tree_id() == undone && commit.parent_ids().eq([Oid::from(part.newest.commit)]))
+    let is_undone = revision > 1 && !is_missing_from(revision)? && is_missing_from(at)?;
+    Ok(RevisionEffect { is_settings_only: selection.is_settings_only, is_undone })
 }
 
 pub(super) fn undone_tree(repository: &Repository, part: &SelectedPart) -> Result<Oid, Error> {
     let merged = merge(repository, part)?;
-    if let Some(path) = conflicting_paths(&merged).first() {
-        return Err(Error::Inapplicable(
-            format!(
-                "cannot undo: later revisions of {} changed the same lines of {}",
-                part.subcluster,
-                path.escape_debug()
-            )
-            .into(),
-        ));
+    if !merged.conflicts.is_empty() {
+        return Err(Error::Inapplicable("cannot undo: later changes edited the same lines".into()));
     }
     Ok(write_tree(repository, &merged.files)?)
 }

@@ -228,8 +228,7 @@ impl Conflict {
         if record.conditions.at.is_none() {
             return Message::new(format!("proposal {name} {reason}")).hint(propose_again(name));
         }
-        Message::new(format!("scheduled change {name} {reason}")).hint(format!(
-            "run `eccfg changes cancel {name}`, then pull and schedule the change again"
-        ))
+        Message::new(format!("scheduled change {name} {reason}"))
+            .hint(format!("run `eccfg undo {name}`, then pull and schedule the change again"))
     }
 }

@@ -22,5 +22,4 @@ pub(crate) use self::forecast::ForecastCache;
 pub use self::forecast::{ConflictForecast, ForecastInput};
 pub use self::merge::MergeOutcome;
 pub(crate) use self::merge::MergedFiles;
-pub(crate) use self::review::base_of;
-pub use self::review::{ProposalHalf, Review, no_proposal, option_list, propose_again};
+pub use self::review::{ProposalHalf, Review, base_of, no_proposal, option_list, propose_again};

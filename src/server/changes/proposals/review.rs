@@ -29,7 +29,7 @@ pub struct ProposalHalf {
     /// Its newest revision when the proposal was looked up, or zero.
     pub(crate) head: Oid,
     /// The commit that the patch starts from, or zero.
-    pub(crate) base: Oid,
+    pub base: Oid,
     /// The branch.
     pub proposal: ChangeProposal,
 }
@@ -250,7 +250,7 @@ pub fn propose_again(name: &str) -> String {
 
 /// The revision that a proposal branched from, or zero if there is none. A merge base that is not itself a revision
 /// does not count, because its files were never approved and would be missing from the diff.
-pub(crate) fn base_of(
+pub fn base_of(
     subcluster: &Subcluster,
     repository: &Repository,
     snapshot: &Snapshot,

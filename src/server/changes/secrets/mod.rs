@@ -435,16 +435,17 @@ impl PlaintextComparer {
 /// cannot be decrypted counts as changed. `keys` is called only if a secret differs. Blocks.
 pub fn changed_plaintexts(
     subcluster: &Subcluster,
+    quarantine: Option<&Quarantine>,
     from: Id,
     to: Id,
     keys: impl FnOnce() -> SubclusterKeys,
 ) -> Result<BTreeSet<String>, RepositoryError> {
-    let entries =
-        subcluster.read(|repository| entries_between(repository, from.into(), to.into()))?;
+    let entries = subcluster
+        .read_with(quarantine, |repository| entries_between(repository, from.into(), to.into()))?;
     let has_secrets = entries.iter().any(|entry| secret_path::decrypted(&entry.path).is_some());
     let keys = if has_secrets { keys() } else { SubclusterKeys::default() };
     let mut secrets = PlaintextComparer::new(keys);
-    subcluster.read(|repository| {
+    subcluster.read_with(quarantine, |repository| {
         let mut paths = BTreeSet::new();
         for entry in &entries {
             let has_same_mode = entry.old.map(|(_, mode)| mode) == entry.new.map(|(_, mode)| mode);

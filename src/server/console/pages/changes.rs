@@ -6,6 +6,7 @@ use ecconfigd_control::Error;
 use ecconfigd_control::subclusters::change_list::{self, ChangeQuery};
 use tokio::runtime::Handle;
 
+use super::draft::may_change;
 use super::phrases::{ago, rough_duration};
 use super::proposal::{discard_url, may_discard, url_of};
 use crate::html::{ButtonStyle, Card, HtmlTable, Notice, Page, Phrase, Tone};
@@ -45,16 +46,20 @@ fn row(visit: &Visit, change: &ListedChange) -> [Phrase; 4] {
         (None, Some(span)) => url("revision", &[("s", &span.subcluster), ("r", &span.last)]),
         (None, None) => String::new(),
     };
-    let action = match (&change.proposal, &wait.rollout) {
-        (_, Some(name)) => {
-            Phrase::button(ButtonStyle::Plain, "View rollout", url("rollout", &[("s", name)]))
-        }
-        (Some(status), _) if wait.state == ChangeState::Scheduled && may_discard(visit, status) => {
-            Phrase::button(ButtonStyle::Risky, "Cancel", discard_url(status))
-        }
-        _ if wait.state.has_ended() => Phrase::default(),
-        _ => Phrase::button(ButtonStyle::Plain, "Review", link.clone()),
+    let rollout = wait.rollout.as_ref().map(|name| url("rollout", &[("s", name)]));
+    let view = match rollout {
+        Some(href) => Phrase::button(ButtonStyle::Plain, "View rollout", href),
+        None if wait.state.has_ended() => Phrase::default(),
+        None => Phrase::button(ButtonStyle::Plain, "Review", link.clone()),
     };
+    let undo = match (&change.proposal, change.revisions.first()) {
+        (Some(status), _) => may_discard(visit, status).then(|| discard_url(status)),
+        (None, span) => span
+            .filter(|span| may_change(visit, &span.subcluster))
+            .map(|span| url("revert", &[("s", &span.subcluster), ("r", &span.last)])),
+    };
+    let undo = undo.map(|href| Phrase::button(ButtonStyle::Risky, "Undo", href));
+    let action = Phrase::join(" ", [view, undo.unwrap_or_default()]);
     let subject = if change.subject.is_empty() { &change.id } else { &change.subject };
     let time = wait.time.map(due).unwrap_or_default();
     [

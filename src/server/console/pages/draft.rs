@@ -1,9 +1,9 @@
 //! Previews and commits the changes that administrators make. They follow the same rules as a push.
 
-use ecconfigd_api::{CommitOutcome, CommitResponse, ErrorCode, Problem, SelectedChanges};
+use ecconfigd_api::{CommitOutcome, CommitRequest, CommitResponse, ErrorCode, Problem};
 use ecconfigd_base::message::Message;
 use ecconfigd_control::Error;
-use ecconfigd_control::push::{DraftCommit, DraftContent, Push, select};
+use ecconfigd_control::subclusters::Administrator;
 use ecconfigd_http::response::Body;
 use ecconfigd_policy::access::Action;
 use ecconfigd_repository::Subcluster;
@@ -19,9 +19,8 @@ use crate::visit::Visit;
 pub(super) struct ConsoleDraft<'a> {
     pub(super) visit: &'a Visit,
     pub(super) subcluster: &'a Subcluster,
-    /// The revision that must still be the newest.
-    pub(super) parent: u64,
-    pub(super) content: DraftContent<'a>,
+    /// What changes, and the revision that must still be the newest.
+    pub(super) request: CommitRequest,
 }
 
 /// The form that confirms a preview.
@@ -36,25 +35,16 @@ pub(super) struct ConfirmationForm {
 
 impl ConsoleDraft<'_> {
     fn run(&self, message: &str, dry_run: bool) -> Result<CommitResponse, Error> {
-        let app = &*self.visit.app;
+        let app = &self.visit.app;
         let caller = &self.visit.visitor.caller;
         app.authorize(caller.actor(), Action::Push(self.subcluster.name().as_str()))?;
         let options = if dry_run { Vec::new() } else { choice::push_options(self.visit) };
-        let Self { parent, content, .. } = *self;
-        let draft =
-            DraftCommit { parent, content, message, options: &options, propose: false, dry_run };
-        match (Push { app, subcluster: self.subcluster, caller }).commit_draft(&draft) {
+        let request =
+            CommitRequest { message: message.to_owned(), options, dry_run, ..self.request.clone() };
+        match Administrator::check(app, caller)?.commit(self.subcluster, &request) {
             Err(Error::Problem(problem)) if problem.code == ErrorCode::Stale => Err(outdated()),
-            accepted => Ok(accepted?.response),
+            response => response,
         }
-    }
-
-    /// The revisions that the change undoes. Empty if they cannot be determined, which the preview reports.
-    fn undone(&self) -> SelectedChanges {
-        let DraftContent::Undo(selector) = self.content else { return SelectedChanges::default() };
-        let Visit { app, visitor, .. } = self.visit;
-        let selection = select(app, &visitor.caller, self.subcluster.name().as_str(), selector);
-        selection.map(|selection| selection.changes).unwrap_or_default()
     }
 
     /// What committing would do. Changes nothing.
@@ -86,29 +76,24 @@ impl ConsoleDraft<'_> {
             if response.needs_approval {
                 confirmation.style = ButtonStyle::Primary;
             }
-            let may_choose = !response.needs_approval;
-            page.add(confirmation.card(self, may_choose.then_some(response.subcluster.as_str())));
+            page.add(confirmation.card(self, &response));
         }
         add_dry_run(page, &response.subcluster, &response);
     }
 }
 
 impl ConfirmationForm {
-    /// The form names the draft's parent, so that it never acts on a revision that the preview did not include. It
-    /// offers the ways to roll out a change to `rollout_of`.
-    pub(super) fn card(self, draft: &ConsoleDraft<'_>, rollout_of: Option<&str>) -> Card {
-        let ConsoleDraft { visit, parent, .. } = *draft;
+    /// The form names the draft's parent, so that it never acts on a revision that the preview did not include.
+    fn card(self, draft: &ConsoleDraft<'_>, preview: &CommitResponse) -> Card {
+        let visit = draft.visit;
         let typed = visit.parameters.get("message");
         // A link must not choose the message.
         let is_typed =
             !typed.is_empty() && visit.visitor.check_token(visit.parameters.get("token")).is_ok();
         let message = if is_typed { typed } else { &self.message };
-        let form = self.form.hidden("newest", parent);
+        let form = self.form.hidden("newest", draft.request.expected_revision);
         let form = form.field(FieldKind::Text, "message", "Commit message", message);
-        let mut form = form.growing();
-        if let Some(subcluster) = rollout_of {
-            form = choice::add(form, visit, subcluster, &draft.undone());
-        }
+        let form = choice::add_for(form.growing(), preview);
         Card::new("").with(form.button(self.style, "commit", self.label))
     }
 }

@@ -113,13 +113,26 @@ fn evaluate(
         Err(error) => return Ok(Err(error.into())),
     };
     let node = visit.parameters.text("node").map(str::to_owned);
-    let request = InspectionRequest { query, node, revision: None, global_revision: None };
-    Ok(request.run(&visit.app.store, name, nodes)?)
+    let mut request = InspectionRequest { query, node, revision: None, global_revision: None };
+    let reports = visit.reports.iter().flat_map(|reports| reports.most_trusted_first());
+    let other_files = request.follow_node(&visit.app.store, name, reports);
+    let mut inspection = request.run(&visit.app.store, name, nodes)?;
+    if let Ok(inspection) = &mut inspection {
+        inspection.warnings.splice(..0, other_files);
+    }
+    Ok(inspection)
 }
 
 impl Exploration<'_> {
     fn add_to(&self, page: &mut Page) {
         let InspectionResult::Values(found) = &self.inspection.result else { return };
+        let own = self.inspection.revision.unwrap_or_default();
+        let global = self.inspection.global_revision.unwrap_or_default();
+        let release = format!("{} r{own} and global r{global}", self.subcluster);
+        page.add(Paragraph::muted(match self.visit.parameters.text("node") {
+            Some(_) => format!("Evaluated for {release}, without any uncommitted changes on the node."),
+            None => format!("Evaluated for the newest release, {release}. To see what a node runs, enter its name."),
+        }));
         let silent = self.visit.reports.iter().flat_map(|reports| &reports.silent);
         let silent = silent
             .map(|server| format!("Server {server} did not respond, so nodes may be missing."));
@@ -141,13 +154,6 @@ impl Exploration<'_> {
         for remark in found.notes.iter().take(MAX_NOTES) {
             page.add(note(remark));
         }
-        let own = self.inspection.revision.unwrap_or_default();
-        let global = self.inspection.global_revision.unwrap_or_default();
-        page.add(Paragraph::muted(format!(
-            "Evaluated for {} r{own} and global r{global}. A node may still run an earlier \
-             release.",
-            self.subcluster
-        )));
     }
 
     fn table(&self, values: &[EffectiveValue]) -> HtmlTable {

@@ -10,6 +10,7 @@ use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::config::Code;
 use ecconfigd_validation::counted;
 
+use super::phrases::revision_link;
 use crate::html::{Card, DiffView, HtmlTable, Notice, Page, Paragraph, Phrase, Tone};
 use crate::parameters::url;
 use crate::visit::Visit;
@@ -20,7 +21,7 @@ pub(super) const FILE_LINES: usize = 1_000;
 const MAX_ROWS: usize = 100;
 const EFFECTIVE_HEADING: &str = "What changes for the mail server";
 
-/// Adds the result of a dry run of `Push::commit_draft`.
+/// Adds the result of a dry run of a commit request.
 pub(super) fn add_dry_run(page: &mut Page, subcluster: &str, response: &CommitResponse) {
     let verdict = match response.outcome {
         CommitOutcome::Unchanged => {
@@ -44,6 +45,13 @@ pub(super) fn add_dry_run(page: &mut Page, subcluster: &str, response: &CommitRe
         add_effective(page, &preview.effective, None);
         page.add(DiffView::new(subcluster, &preview.diff));
         add_patch_warnings(page, &preview.warnings);
+        if !preview.revisions.is_empty() {
+            let rows = preview.revisions.iter().map(|listed| {
+                let link = revision_link(&listed.subcluster, listed.revision);
+                [link, (&listed.subject).into(), (&listed.author).into()]
+            });
+            page.section("Revisions", HtmlTable::new(["Revision", "Change", "Author"], rows));
+        }
     }
 }
 
@@ -148,11 +156,13 @@ pub(super) fn add_effective(
     all: &[PreviewedSubcluster],
     committed: Option<CommittedAs<'_>>,
 ) {
-    for PreviewedSubcluster { subcluster, diff, error } in all {
+    for PreviewedSubcluster { subcluster, stable, diff, error } in all {
         let card = Card::new(match all.len() {
             1 => EFFECTIVE_HEADING.to_owned(),
             _ => format!("{EFFECTIVE_HEADING}s in {subcluster}"),
         });
+        let stable = stable.map(|release| format!("Compared with the stable release, {release}."));
+        let card = card.with_all(stable.map(Paragraph::muted));
         let source = |location: &str| {
             let link = committed.and_then(|committed| committed.link(subcluster, location));
             link.unwrap_or_else(|| location.into())

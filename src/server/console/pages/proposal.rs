@@ -4,7 +4,6 @@ use ecconfigd_api::{ApprovalRequest, ErrorCode, PatchWarning, Problem, ProposalS
 use ecconfigd_base::message::Message;
 use ecconfigd_control::Error;
 use ecconfigd_control::approval::{self, ProposalDetails};
-use ecconfigd_control::rollouts::local_status;
 use ecconfigd_control::secrets;
 use ecconfigd_control::subclusters::Administrator;
 use ecconfigd_fleet::change_state::{ChangeFacts, change_wait};
@@ -16,7 +15,6 @@ use ecconfigd_momentum::masking::mask;
 use ecconfigd_policy::access::Action;
 use ecconfigd_validation::counted;
 use hyper::Response;
-use tokio::runtime::Handle;
 
 use super::changes::{badge, due};
 use super::preview;
@@ -112,6 +110,8 @@ fn add_state(visit: &Visit, page: &mut Page, status: &ProposalStatus) {
         page.add(Notice::new(Tone::Neutral, text));
     } else if let Some(problem) = &status.problem {
         page.add(Notice::new(Tone::Bad, problem.clone()));
+    } else if let Some(forecast) = status.schedule.as_ref().and(status.rollout.as_deref()) {
+        page.add(choice::notice(forecast));
     } else if status.approved_by.contains(&visit.visitor.caller.account().name) {
         page.add(Notice::new(Tone::Good, "You have approved this change."));
     }
@@ -201,16 +201,16 @@ fn with_approval_form(card: Card, visit: &Visit, status: &ProposalStatus) -> Car
         format!("It then needs {}.", counted(missing - 1, "more approval"))
     } else if status.schedule.is_some() {
         "It is then deployed at its time.".to_owned()
-    } else if local_status(&visit.app, &status.subcluster).stop.is_some() {
-        "It reaches no node until the stop ends.".to_owned()
+    } else if status.rollout.is_some() {
+        "It is then committed.".to_owned()
     } else {
-        "It then starts to reach the nodes.".to_owned()
+        "It then goes to all nodes at once.".to_owned()
     };
 
     let mut form = form(visit, status);
     let mut label = "Approve";
     if next_approval_commits(status) {
-        form = choice::add(form, visit, &status.subcluster, &Default::default());
+        form = choice::add(form, status.rollout.as_deref());
         label = "Approve and commit";
     }
     let text = format!("You approve exactly the diff above. {effect}");
@@ -287,10 +287,9 @@ pub(super) fn submit(visit: &Visit) -> Result<Response<Body>, Error> {
                 commit,
                 digest: Some(digest.to_owned()),
                 options: choice::push_options(visit),
+                dry_run: false,
             };
-            let accepted = approval::approve_now(&administrator, subcluster, name, &request)?;
-            let status =
-                Handle::current().block_on(accepted.with_notice(app, &visit.visitor.caller));
+            let status = approval::approve_now(&administrator, subcluster, name, &request)?;
             Ok(see_other(&match status.revision {
                 Some(revision) => url("revision", &[("s", &status.subcluster), ("r", &revision)]),
                 None => url_of(subcluster, name),

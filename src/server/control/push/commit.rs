@@ -1,16 +1,14 @@
-//! Commits for callers that have no working copy: the commit request, and the console's edits and rollbacks.
+//! Creates a commit on the server, and submits or previews it like a push.
 
 use std::sync::Arc;
 
 use data_encoding::HEXLOWER;
 use ecconfigd_api::{
-    ChangeSelector, CommitOutcome, CommitRequest, CommitResponse, ErrorCode, Problem, SelectedPart,
-    is_held_back,
+    ChangeSelector, CommitOutcome, CommitResponse, ErrorCode, Problem, is_held_back,
 };
 use ecconfigd_base::message::{Label, Message};
-
+use ecconfigd_changes::prepare::ChangeSelection;
 use ecconfigd_changes::{NewFiles, PushValidation, prepare, preview_commit};
-use ecconfigd_git::merge::revision::with_origin;
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_policy::access::Action;
 use ecconfigd_policy::approval::PROPOSALS;
@@ -18,18 +16,15 @@ use ecconfigd_repository as repository;
 use ecconfigd_repository::{Quarantine, Subcluster, browse};
 use sha2::{Digest, Sha256};
 
-use super::submit::warning_lines;
+use super::submit::{AcceptedChange, warning_lines};
 use super::undo::record_undo;
-use super::{
-    BootMove, ChangeOrigin, NewChange, PartUpdates, Push, PushOptions, rollout_notice, select,
-};
+use super::{ChangeOrigin, NewChange, PartUpdates, Push, PushOptions};
+use crate::Error;
 use crate::limits::{MAX_COMMIT_MESSAGE, MAX_FILE_OPERATIONS};
-use crate::subclusters::{Administrator, PickPurpose, cherry_pick, overlaid_files};
-use crate::{App, Caller, Error};
 
 /// A commit that the server is to create.
 #[derive(Clone, Copy)]
-pub struct DraftCommit<'a> {
+pub(super) struct DraftCommit<'a> {
     /// The revision that must still be the newest; 0 if there is none.
     pub parent: u64,
     /// What changes.
@@ -46,11 +41,11 @@ pub struct DraftCommit<'a> {
 
 /// What a [`DraftCommit`] changes.
 #[derive(Clone, Copy)]
-pub enum DraftContent<'a> {
+pub(super) enum DraftContent<'a> {
     /// Files of the subcluster.
     Files(NewFiles<'a>),
     /// Undoes these changes of the subcluster, together with their other halves.
-    Undo(&'a ChangeSelector),
+    Undo(&'a ChangeSelector, &'a ChangeSelection),
 }
 
 impl DraftCommit<'_> {
@@ -76,22 +71,6 @@ impl DraftCommit<'_> {
     }
 }
 
-/// The result of [`Push::commit_draft`].
-pub struct AcceptedCommit {
-    /// The response, without the rollout notice.
-    pub response: CommitResponse,
-    moves: Vec<BootMove>,
-}
-
-impl AcceptedCommit {
-    /// The complete response. After a new revision, this waits briefly to find out how it will reach the nodes.
-    pub async fn with_notice(self, app: &Arc<App>, caller: &Caller) -> CommitResponse {
-        let rollout = rollout_notice(app, caller, self.moves).await;
-        let held_back = rollout.as_deref().is_some_and(is_held_back);
-        CommitResponse { rollout, held_back, ..self.response }
-    }
-}
-
 /// A change that has been created but not yet stored.
 struct PendingCommit<'a> {
     /// The push to the subcluster that the draft names.
@@ -103,91 +82,14 @@ struct PendingCommit<'a> {
 }
 
 /// The commit for one repository.
-struct PendingHalf {
-    subcluster: Arc<Subcluster>,
+pub(super) struct PendingHalf {
+    pub(super) subcluster: Arc<Subcluster>,
     /// The revision that it is based on.
-    parent: u64,
-    boot: RefCommand,
-    quarantine: Quarantine,
+    pub(super) parent: u64,
+    pub(super) boot: RefCommand,
+    pub(super) quarantine: Quarantine,
     /// See [`prepare::change_id`].
-    change_id: Id,
-}
-
-impl Administrator {
-    /// Carries out a commit request for a subcluster. Blocks.
-    ///
-    /// # Errors
-    /// If the request combines several kinds of change or its cherry-pick has conflicts, and the errors of
-    /// [`Push::commit_draft`].
-    pub fn commit(
-        &self,
-        subcluster: &Subcluster,
-        request: &CommitRequest,
-    ) -> Result<AcceptedCommit, Error> {
-        let push = Push { app: &self.app, subcluster, caller: &self.caller };
-        let draft = DraftCommit {
-            parent: request.expected_revision,
-            content: DraftContent::Files(NewFiles::Edited(&request.changes)),
-            message: &request.message,
-            options: &request.options,
-            propose: request.propose,
-            dry_run: request.dry_run,
-        };
-
-        let kinds = [
-            !request.changes.is_empty(),
-            request.undo.is_some(),
-            request.cherry_pick.is_some(),
-            request.copy.is_some(),
-        ];
-        if kinds.into_iter().filter(|is_given| *is_given).count() > 1 {
-            let text = "only one of changes, undo, cherry_pick and copy may be given";
-            return Err(Error::BadRequest(text.into()));
-        }
-
-        if let Some(selector) = &request.undo {
-            return push
-                .commit_draft(&DraftCommit { content: DraftContent::Undo(selector), ..draft });
-        }
-        let Some(source) = request.cherry_pick.as_ref().or(request.copy.as_ref()) else {
-            return push.commit_draft(&draft);
-        };
-
-        // Checked before the merge, which reads secrets and may create a key.
-        draft.checked_message()?;
-        if push.newest() != draft.parent {
-            return Err(push.outdated(&draft));
-        }
-        if request.copy.is_some() {
-            if draft.dry_run {
-                return Err(Error::BadRequest("copy cannot be combined with dry_run".into()));
-            }
-            self.app.authorize(self.caller.actor(), Action::ReadFiles(&source.subcluster))?;
-            let other = self.app.store.get(&source.subcluster)?;
-            let commit = browse::commit_of(&other, source.revision)?.into();
-            let copied = overlaid_files(self, &other, commit, subcluster)?;
-            let content = DraftContent::Files(NewFiles::Overlaid(&copied));
-            return push.commit_draft(&DraftCommit { content, ..draft });
-        }
-
-        let purpose = if draft.dry_run { PickPurpose::Preview } else { PickPurpose::Commit };
-        let target = subcluster.name().as_str();
-        let merged = cherry_pick(self, &source.subcluster, source.revision, target, purpose)?;
-        if let Some(path) = merged.conflicts.first() {
-            let text =
-                format!("cannot cherry-pick: {} is different in {target}", path.escape_debug());
-            return Err(Error::Rejected(text.into()));
-        }
-        // A commit has arrived since the check above, so the files were merged with another parent.
-        if merged.parent != draft.parent {
-            return Err(push.outdated(&draft));
-        }
-        let origin = merged.origin;
-        let message =
-            &with_origin(draft.message, &source.subcluster, origin.revision, origin.commit.into());
-        let content = DraftContent::Files(NewFiles::Merged(&merged.changes));
-        push.commit_draft(&DraftCommit { content, message, ..draft })
-    }
+    pub(super) change_id: Id,
 }
 
 impl Push<'_> {
@@ -197,10 +99,10 @@ impl Push<'_> {
     /// # Errors
     /// A problem with the code `stale` if the draft's parent is not the newest revision, or the reason for which a push
     /// would fail. A dry run reports validation errors in its response instead.
-    pub fn commit_draft(&self, draft: &DraftCommit<'_>) -> Result<AcceptedCommit, Error> {
+    pub(super) fn commit_draft(&self, draft: &DraftCommit<'_>) -> Result<CommitResponse, Error> {
         let message = draft.checked_message()?;
         let mut options = draft.checked_options()?;
-        let Self { app, subcluster, caller } = *self;
+        let Self { app, subcluster, .. } = *self;
         subcluster.check_not_in_conflict()?;
         let name = subcluster.name().as_str();
         let prepared = match draft.content {
@@ -213,44 +115,58 @@ impl Push<'_> {
             DraftContent::Files(files) => {
                 self.prepare_half(name, draft.parent, files, &message).map(Vec::from_iter)
             }
-            DraftContent::Undo(selector) => {
-                let selection = select(app, caller, name, selector)?;
-                let halves = self.prepare_undo(&selection.changes.parts, &message)?;
+            DraftContent::Undo(selector, selection) => {
                 record_undo(app, selector, selection, &mut options.recorded)?;
+                let mut halves = Vec::new();
+                for part in &selection.parts {
+                    let parent = part.newest.revision;
+                    halves.extend(self.prepare_half(
+                        &part.subcluster,
+                        parent,
+                        NewFiles::Undone(part),
+                        &message,
+                    )?);
+                }
                 Ok(halves)
             }
         };
-
-        // Before the commit, which may change the stable release.
-        let (response, moves) = match prepared {
+        match prepared {
             Ok(halves) if !halves.is_empty() => {
-                PendingCommit { push: self, draft, options, halves }.run()?
+                PendingCommit { push: self, draft, options, halves }.run()
             }
             // On an old parent, an error or "unchanged" says nothing about the current files.
-            _ if self.newest() != draft.parent => return Err(self.outdated(draft)),
-            Ok(_) => (self.unchanged(), Vec::new()),
-            Err(error) => return Err(error),
-        };
-        Ok(AcceptedCommit { response, moves })
-    }
-
-    fn prepare_undo(
-        &self,
-        parts: &[SelectedPart],
-        message: &str,
-    ) -> Result<Vec<PendingHalf>, Error> {
-        let mut halves = Vec::new();
-        for part in parts {
-            // The request was authorized for one subcluster, but a joint change also has another.
-            self.app.authorize(self.caller.actor(), Action::Push(&part.subcluster))?;
-            let parent = part.newest.revision;
-            let files = NewFiles::Undone(part);
-            halves.extend(self.prepare_half(&part.subcluster, parent, files, message)?);
+            _ if self.newest() != draft.parent => Err(self.outdated(draft)),
+            Ok(_) => Ok(self.unchanged()),
+            Err(error) => Err(error),
         }
-        Ok(halves)
     }
 
-    fn unchanged(&self) -> CommitResponse {
+    /// Fails early if [`Self::commit_draft`] would reject the draft's options or its parent.
+    pub(super) fn check_draft(&self, draft: &DraftCommit<'_>) -> Result<(), Error> {
+        draft.checked_options()?;
+        if self.newest() == draft.parent { Ok(()) } else { Err(self.outdated(draft)) }
+    }
+
+    /// The dry run of commits that the caller has sent. They need not be based on the newest revision. Blocks.
+    pub(super) fn preview_halves(
+        &self,
+        halves: Vec<PendingHalf>,
+        options: &[String],
+    ) -> Result<CommitResponse, Error> {
+        let content = DraftContent::Files(NewFiles::Edited(&[]));
+        let draft = &DraftCommit {
+            parent: 0,
+            content,
+            message: "",
+            options,
+            propose: false,
+            dry_run: true,
+        };
+        PendingCommit { push: self, draft, options: draft.checked_options()?, halves }
+            .validate_and_finish()
+    }
+
+    pub(super) fn unchanged(&self) -> CommitResponse {
         let head = self.subcluster.snapshot().head;
         CommitResponse {
             outcome: CommitOutcome::Unchanged,
@@ -296,16 +212,19 @@ impl Push<'_> {
 }
 
 impl PendingCommit<'_> {
-    fn run(&self) -> Result<(CommitResponse, Vec<BootMove>), Error> {
+    fn run(&self) -> Result<CommitResponse, Error> {
         let Self { push, draft, .. } = *self;
         // First, because a successful attempt makes the parent of its own retry outdated.
         if let Some(earlier) = self.earlier_result()? {
-            return Ok((earlier, Vec::new()));
+            return Ok(earlier);
         }
         if push.newest() != draft.parent {
             return Err(push.outdated(draft));
         }
+        self.validate_and_finish()
+    }
 
+    fn validate_and_finish(&self) -> Result<CommitResponse, Error> {
         // Only a push to `boot` reveals whether approval is needed. A proposal has other rules, so it
         // is validated again.
         let mut commands = self.boot_commands();
@@ -330,8 +249,8 @@ impl PendingCommit<'_> {
             messages: findings.map(|found| found.text.as_str()).collect(),
             ..CommitResponse::default()
         };
-        if draft.dry_run {
-            return Ok((self.preview(&commands, &validations, response)?, Vec::new()));
+        if self.draft.dry_run {
+            return self.preview(&commands, &validations, response);
         }
         self.submit(&commands, &validations, response)
     }
@@ -342,7 +261,7 @@ impl PendingCommit<'_> {
         commands: &[RefCommand],
         validations: &[PushValidation],
         mut response: CommitResponse,
-    ) -> Result<(CommitResponse, Vec<BootMove>), Error> {
+    ) -> Result<CommitResponse, Error> {
         let Self { push, draft, .. } = *self;
         let change = self.change(commands);
         // `commit_validated` logs only what it has committed.
@@ -356,7 +275,7 @@ impl PendingCommit<'_> {
             // Another request was faster. It may have been the first attempt at this change.
             Err(error @ Error::Repository(repository::Error::Stale { .. })) => {
                 return match self.earlier_result()? {
-                    Some(earlier) => Ok((earlier, Vec::new())),
+                    Some(earlier) => Ok(earlier),
                     None if push.newest() != draft.parent => Err(push.outdated(draft)),
                     None => Err(error),
                 };
@@ -365,24 +284,19 @@ impl PendingCommit<'_> {
         };
 
         let is_proposal = response.outcome != CommitOutcome::Committed;
-        add_warnings(&mut response, &accepted.blocked);
+        add_consequences(&mut response, &accepted);
         let applied = accepted.applied;
         let revision = |half: usize| {
             applied.get(half)?.head.filter(|_| !is_proposal).map(|head| head.revision)
         };
-        let response = CommitResponse {
+        Ok(CommitResponse {
             changed: true,
             revision: revision(0),
             global_revision: revision(1),
             commit: Some(commands[0].new),
             proposal: is_proposal.then(|| self.proposal_name()),
             ..response
-        };
-        let moves = self.halves.iter().zip(commands).zip(&applied);
-        let moves = moves.filter_map(|((half, command), applied)| {
-            BootMove::new(&half.subcluster, command, applied)
-        });
-        Ok((response, moves.collect()))
+        })
     }
 
     fn boot_commands(&self) -> Vec<RefCommand> {
@@ -476,17 +390,34 @@ impl PendingCommit<'_> {
                 response.outcome = CommitOutcome::Invalid;
             }
             Some(problem) => return Err(problem.clone().into()),
-            None => add_warnings(&mut response, &self.change(commands).dry_run(validations)?),
+            None => {
+                let is_copy = matches!(
+                    self.draft.content,
+                    DraftContent::Files(NewFiles::Merged(_) | NewFiles::Overlaid(_))
+                );
+                add_consequences(
+                    &mut response,
+                    &self.change(commands).dry_run(validations, is_copy)?,
+                );
+            }
         }
         let is_visible = |name: &str| caller.may(app, Action::ReadFiles(name));
         let halves =
             self.halves.iter().map(|half| (&*half.subcluster, &half.boot, &half.quarantine));
-        response.preview = Some(preview_commit(&app.store, &Vec::from_iter(halves), &is_visible)?);
+        response.preview =
+            Some(preview_commit(&app.store, app, &Vec::from_iter(halves), &is_visible)?);
         Ok(response)
     }
 }
 
-fn add_warnings(response: &mut CommitResponse, warnings: &[Message]) {
+fn add_consequences(response: &mut CommitResponse, accepted: &AcceptedChange) {
+    add_warnings(response, &accepted.blocked);
+    response.rollout = accepted.notice.text();
+    response.held_back = response.rollout.as_deref().is_some_and(is_held_back);
+    response.includes.clone_from(&accepted.notice.includes);
+}
+
+pub(super) fn add_warnings(response: &mut CommitResponse, warnings: &[Message]) {
     response.messages += &warning_lines(warnings);
     response.remarks.extend(warnings.iter().map(|warning| Label::Warning.line(warning.summary())));
 }

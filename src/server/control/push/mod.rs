@@ -1,11 +1,12 @@
 //! Handles a push: receives it into a quarantine, validates it, proposes it to the log, and reports the result.
 
 mod commit;
+mod conflict;
 mod joint;
 mod log;
-mod notice;
 mod options;
 mod report;
+mod request;
 mod submit;
 mod undo;
 mod waiting;
@@ -21,19 +22,17 @@ use ecconfigd_replication::Submission;
 use ecconfigd_repository as repository;
 use ecconfigd_repository::{InlinePack, PackLimits, Quarantine, ReceiveOptions, Subcluster};
 
-pub use self::commit::{AcceptedCommit, DraftCommit, DraftContent};
 pub use self::joint::JointPush;
-pub(crate) use self::notice::{BootMove, rollout_notice};
 pub use self::options::PushOptions;
 pub(crate) use self::options::checked_reason;
-pub use self::report::PushResponse;
 use self::report::{CommandOutcome, hint_lines, result};
 pub(crate) use self::submit::{ChangeOrigin, NewChange, PartUpdates, submit_step};
-pub use self::undo::select;
-use self::undo::verify_undo;
+pub(crate) use self::undo::select;
+pub use self::undo::{default_undo, undo_by_id};
 use crate::app::App;
 use crate::caller::Caller;
 use crate::error::Error;
+use crate::rollouts::RolloutNotice;
 
 /// Maximum number of references updated together in a non-atomic push. Each needs an open file.
 const MAX_BATCH: usize = 64;
@@ -84,10 +83,10 @@ impl Push<'_> {
         is_wanted: &dyn Fn() -> bool,
         on_waiting: impl FnOnce(),
         used_quarantine: &mut Option<Quarantine>,
-    ) -> Result<PushResponse, Error> {
+    ) -> Result<Vec<u8>, Error> {
         let (request, pack) = PushRequest::parse(input)?;
         if request.commands.is_empty() {
-            return Ok(PushResponse::default());
+            return Ok(Vec::new());
         }
         if let Err(error) = request.check_count() {
             return Ok(self.unpack_failed(&request, error.into()));
@@ -127,10 +126,6 @@ impl Push<'_> {
         };
         count_refusals(&validation);
         validation.findings.text.push_str(&options.unknown.concat());
-        let options = match verify_undo(&change, std::slice::from_ref(&validation)) {
-            Ok(options) => options,
-            Err(error) => return Ok(self.reject(&request, error)),
-        };
 
         // `on_waiting` may free this push's worker. A push that still has a large pack to replicate, or
         // several entries to submit, must keep it, or nothing would limit that work.
@@ -139,16 +134,17 @@ impl Push<'_> {
         }
         let allowed = allowed_commands(&request.commands, &validation.verdicts);
         let part = PartUpdates { commands: &allowed, ..part };
+        let mut notice = RolloutNotice::default();
         let changed = if request.atomic && validation.has_rejection() {
             vec![Err(Problem::atomic_failure()); allowed.len()]
         } else {
-            self.submit_in_batches(part, &options, request.atomic, &mut validation)
+            self.submit_in_batches(part, &options, request.atomic, &mut validation, &mut notice)
         };
         // Removing the quarantine is slow, so the caller does that after responding.
         if changed.iter().any(Result::is_ok) {
             *used_quarantine = quarantine;
         }
-        Ok(self.finish(&request, &validation, changed))
+        Ok(self.finish(&request, &validation, changed, &notice))
     }
 
     /// Stores a pack in a quarantine. Blocks.
@@ -171,11 +167,11 @@ impl Push<'_> {
     }
 
     /// Rejects all commands without reading the pack.
-    fn reject(&self, request: &PushRequest, error: Error) -> PushResponse {
+    fn reject(&self, request: &PushRequest, error: Error) -> Vec<u8> {
         let reject = |_: &RefCommand| Verdict::Rejected(error.problem());
         let verdicts = request.commands.iter().map(reject).collect();
         let validation = PushValidation { verdicts, ..PushValidation::default() };
-        self.finish(request, &validation, Vec::new())
+        self.finish(request, &validation, Vec::new(), &RolloutNotice::default())
     }
 
     /// Returns a report of why the push could not be received. git treats an HTTP error here as a broken connection and
@@ -183,7 +179,7 @@ impl Push<'_> {
     ///
     /// # Errors
     /// `failure`, if the client did not request a report.
-    pub fn fail(&self, input: impl BufRead, failure: Error) -> Result<PushResponse, Error> {
+    pub fn fail(&self, input: impl BufRead, failure: Error) -> Result<Vec<u8>, Error> {
         match PushRequest::parse(input) {
             Ok((request, _)) if request.reporting == Reporting::Status => {
                 Ok(self.unpack_failed(&request, failure))
@@ -192,7 +188,7 @@ impl Push<'_> {
         }
     }
 
-    fn unpack_failed(&self, request: &PushRequest, error: Error) -> PushResponse {
+    fn unpack_failed(&self, request: &PushRequest, error: Error) -> Vec<u8> {
         self.log_failure(&error);
         let results: Vec<_> = request
             .commands
@@ -200,8 +196,7 @@ impl Push<'_> {
             .map(|command| result(command, Some("unpacker error".into())))
             .collect();
         let problem = error.problem();
-        let bytes = report(request, Err(&problem.detail), &results, &hint_lines([&problem]));
-        PushResponse { bytes, ..PushResponse::default() }
+        report(request, Err(&problem.detail), &results, &hint_lines([&problem]))
     }
 
     /// Submits allowed commands, and adds the warnings to `validation`. Unless `is_atomic`, they are independent, and
@@ -212,6 +207,7 @@ impl Push<'_> {
         options: &PushOptions,
         is_atomic: bool,
         validation: &mut PushValidation,
+        notice: &mut RolloutNotice,
     ) -> Vec<CommandOutcome> {
         let count = part.commands.len();
         if count == 0 {
@@ -222,6 +218,9 @@ impl Push<'_> {
             match change.submit(std::slice::from_ref(validation)) {
                 Ok(accepted) => {
                     validation.findings.text.push_str(&accepted.warnings());
+                    if accepted.notice.text().is_some() {
+                        *notice = accepted.notice;
+                    }
                     return vec![Ok(accepted.applied[0]); count];
                 }
                 // One ref can cause these, and must not fail the others.
@@ -232,7 +231,13 @@ impl Push<'_> {
 
         let (first, second) = part.commands.split_at(count / 2);
         let mut submit = |commands| {
-            self.submit_in_batches(PartUpdates { commands, ..part }, options, false, validation)
+            self.submit_in_batches(
+                PartUpdates { commands, ..part },
+                options,
+                false,
+                validation,
+                notice,
+            )
         };
         [submit(first), submit(second)].concat()
     }
@@ -243,7 +248,8 @@ impl Push<'_> {
         request: &PushRequest,
         validation: &PushValidation,
         changed: Vec<CommandOutcome>,
-    ) -> PushResponse {
+        notice: &RolloutNotice,
+    ) -> Vec<u8> {
         let mut changed = changed.into_iter();
         let mut outcomes = Vec::new();
         for (command, verdict) in request.commands.iter().zip(&validation.verdicts) {
@@ -257,7 +263,7 @@ impl Push<'_> {
             outcomes.push(outcome);
         }
         self.log_findings(&request.commands, validation, &outcomes);
-        self.report_of(request, validation, outcomes)
+        self.report_of(request, validation, outcomes, notice)
     }
 
     /// Counts or logs a failed submission, and returns the problem for the client.

@@ -1,15 +1,11 @@
 //! Push options: `git push -o force-invalid=REASON`, `-o now`, `-o retry` and `-o at=TIME`.
 
-use ecconfigd_api::ChangeSelector;
 use ecconfigd_base::message::Message;
 use ecconfigd_base::time::parse_exact;
 use ecconfigd_changes::proposals::option_list;
-use ecconfigd_git::protocol::{AT, FORCE_INVALID, NOW, RETRY, RefCommand, UNDO};
+use ecconfigd_git::protocol::{AT, FORCE_INVALID, NOW, RETRY, RefCommand};
 use ecconfigd_policy::approval::PROPOSALS;
-use ecconfigd_repository::SubclusterName;
 use ecconfigd_state::ChangeOptions;
-
-use super::undo::UndoClaim;
 
 /// How much of an unknown option is quoted in a message, in characters.
 const MAX_QUOTED: usize = 40;
@@ -21,10 +17,8 @@ const MAX_REASON: usize = 200;
 pub struct PushOptions {
     /// The reason for committing an invalid configuration.
     pub(crate) force_invalid: Option<String>,
-    /// What is recorded with the change. Only the server sets `reverts`, once it has verified or prepared the undo.
+    /// What is recorded with the change. Only the server sets `reverts`, once it has prepared the undo.
     pub(crate) recorded: ChangeOptions,
-    /// What the client says that the push undoes.
-    pub(crate) undo: Option<UndoClaim>,
     /// The time for which the change is scheduled, in Unix seconds.
     pub(crate) at: Option<i64>,
     /// A warning line for each unknown option.
@@ -46,7 +40,6 @@ impl PushOptions {
                     return Err(format!("the push options {NOW} and {RETRY} take no value").into());
                 }
                 (FORCE_INVALID, text) => read.force_invalid = Some(force_reason(text)?),
-                (UNDO, text) => read.undo = Some(undo_claim(text)?),
                 (AT, text) => read.at = Some(time(text)?),
                 (name, _) => read.unknown.push(unknown(name)),
             }
@@ -68,7 +61,7 @@ impl PushOptions {
     pub(crate) fn read_strictly(options: &[String]) -> Result<Self, Message> {
         for option in options {
             let read = Self::read(std::slice::from_ref(option))?;
-            if !read.unknown.is_empty() || read.undo.is_some() {
+            if !read.unknown.is_empty() {
                 let option: String = option.chars().take(MAX_QUOTED).collect();
                 return Err(format!("unknown push option {option:?}").into());
             }
@@ -111,16 +104,6 @@ fn time(text: &str) -> Result<i64, Message> {
              {AT}=YYYY-MM-DDTHH:MM:SS+HH:MM"
         ))
         .hint("to print one, run `date -Iseconds -d 'tomorrow 02:00'`")
-    })
-}
-
-fn undo_claim(text: &str) -> Result<UndoClaim, Message> {
-    let claim = text.split_once(':').and_then(|(subcluster, selector)| {
-        let subcluster = SubclusterName::new(subcluster)?.to_string();
-        Some(UndoClaim { subcluster, selector: ChangeSelector::parse(selector)? })
-    });
-    claim.ok_or_else(|| {
-        format!("{UNDO} must name changes, such as {UNDO}=default:revision=14").into()
     })
 }
 

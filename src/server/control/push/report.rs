@@ -5,14 +5,13 @@ use ecconfigd_base::message::{Label, Message};
 use ecconfigd_base::print::for_terminal;
 use ecconfigd_base::time::{unix_now, utc};
 use ecconfigd_changes::{OtherAuthorRevisions, PushValidation, Verdict};
-use ecconfigd_git::protocol::{
-    Band, FORCE_INVALID, PushRequest, RefCommand, RefResult, Sideband, report,
-};
+use ecconfigd_git::protocol::{FORCE_INVALID, PushRequest, RefCommand, RefResult, report};
 use ecconfigd_policy::approval::PROPOSALS;
 use ecconfigd_policy::schedule::countdown;
 use ecconfigd_repository::{Applied, BOOT, Subcluster};
 
-use super::{BootMove, Push, PushOptions};
+use super::{Push, PushOptions};
+use crate::rollouts::RolloutNotice;
 
 /// Maximum number of authors listed in the message.
 const MAX_AUTHORS: usize = 5;
@@ -24,64 +23,32 @@ const USUAL_BRANCHES: [&str; 2] = ["main", "master"];
 
 pub(crate) type CommandOutcome = Result<Applied, Problem>;
 
-/// The response to a push, before [`Self::with_notice`] completes it.
-#[derive(Default)]
-pub struct PushResponse {
-    pub(super) bytes: Vec<u8>,
-    pub(super) sideband: Sideband,
-    pub(super) moves: Vec<BootMove>,
-}
-
-impl PushResponse {
-    /// Appends the response to the other half of a joint push.
-    pub(super) fn followed_by(self, next: Self) -> Self {
-        let bytes = [self.bytes, next.bytes].concat();
-        let moves = [self.moves, next.moves].concat();
-        Self { bytes, sideband: next.sideband, moves }
-    }
-
-    /// The bytes to send, with `text` on the progress band before the final flush-pkt.
-    pub(super) fn with_progress(mut self, text: &str) -> Vec<u8> {
-        let mut end = Vec::new();
-        self.sideband.finish(&mut end);
-        self.bytes.truncate(self.bytes.len().saturating_sub(end.len()));
-        for line in for_terminal(text.as_bytes()).split_inclusive('\n') {
-            self.sideband.write(&mut self.bytes, Band::Progress, line.as_bytes());
-        }
-        self.bytes.extend(end);
-        self.bytes
-    }
-}
-
 impl Push<'_> {
     pub(super) fn report_of(
         &self,
         request: &PushRequest,
         validation: &PushValidation,
         outcomes: Vec<CommandOutcome>,
-    ) -> PushResponse {
+        notice: &RolloutNotice,
+    ) -> Vec<u8> {
         let account = &self.caller.label();
         let committed = committed(request, account, other_authors(&validation.verdicts), &outcomes);
         let committed = committed + &scheduled(request, &outcomes).unwrap_or_default();
         let hints = hint_lines(outcomes.iter().filter_map(|outcome| outcome.as_ref().err()));
         let undeployed = undeployed(self.subcluster, &request.commands, &outcomes);
+        let notice = notice.text().unwrap_or_default();
         // git passes the side-band to the terminal as it is.
         let message = for_terminal(
-            (findings_text(validation) + &hints + &undeployed + &committed).as_bytes(),
+            (findings_text(validation) + &hints + &undeployed + &committed + &notice).as_bytes(),
         );
 
-        let moves = request.commands.iter().zip(&outcomes).filter_map(|(command, outcome)| {
-            BootMove::new(self.subcluster, command, outcome.as_ref().ok()?)
-        });
-        let moves = moves.collect();
         let finished = request.commands.iter().zip(outcomes);
         let results: Vec<_> = finished
             .map(|(command, outcome)| {
                 result(command, outcome.err().map(|problem| problem.to_git_reason()))
             })
             .collect();
-        let bytes = report(request, Ok(()), &results, &message);
-        PushResponse { bytes, sideband: request.sideband, moves }
+        report(request, Ok(()), &results, &message)
     }
 }
 

@@ -8,6 +8,7 @@ use ecconfigd_base::message::{Label, Message};
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_base::secret_path;
 use ecconfigd_changes as changes;
+use ecconfigd_changes::proposals::base_of;
 use ecconfigd_changes::{PushPart, PushValidation, Pusher, Verdict, validate_push};
 use ecconfigd_git::protocol::{Id, RefCommand};
 use ecconfigd_policy::ChangeSource;
@@ -24,6 +25,7 @@ use ecconfigd_state::{
 
 use super::report::other_authors;
 use super::{Push, PushOptions, count_refusals, waiting};
+use crate::rollouts::{AssumedChange, AssumedPart, ReleasesBefore, RolloutNotice};
 use crate::{App, Caller, Error, rollouts, secrets};
 
 /// The updates of one repository.
@@ -69,6 +71,7 @@ pub(crate) struct AcceptedChange {
     pub applied: Vec<Applied>,
     /// A message for each waiting change that can no longer be committed because of this one.
     pub blocked: Vec<Message>,
+    pub notice: RolloutNotice,
 }
 
 impl AcceptedChange {
@@ -177,6 +180,10 @@ impl<'a> NewChange<'a> {
         // After the checks, so that a change that fails them costs nothing, and before the log, so that
         // concurrent pushes cannot all spend the same budget.
         let charge = self.charge_running(&quarantines)?;
+        let widest =
+            self.parts.iter().rfind(|part| part.boot().is_some()).map(|part| part.subcluster);
+        let releases =
+            widest.map(|widest| (widest, ReleasesBefore::read(self.app, self.caller, widest)));
         let packed: Vec<_> = operations.iter().zip(quarantines).collect();
         let result = self.app.log.propose_all(submission, &packed).map_err(Error::from);
         // The log keeps the pack of a rejected change, so only an outage, which no sender can cause, is free.
@@ -192,13 +199,45 @@ impl<'a> NewChange<'a> {
         let mut applied = result?;
         // A resubmitted entry succeeds even if its results cannot be looked up.
         applied.resize_with(self.parts.len(), Default::default);
-        Ok(AcceptedChange { applied, blocked: waiting::newly_blocked(self, Some(&before)) })
+        let notice = match (releases, self.parts[0].boot()) {
+            (Some((widest, releases)), Some(boot)) => {
+                releases.forecast(self.app, self.caller, widest, boot.new)
+            }
+            // The change is stored, so a failure only omits the notice.
+            _ if self.options.at.is_some() => self.forecast(false).unwrap_or_default(),
+            _ => RolloutNotice::default(),
+        };
+        Ok(AcceptedChange { applied, blocked: waiting::newly_blocked(self, Some(&before)), notice })
     }
 
-    /// Like [`Self::submit`], but changes nothing. Returns the warnings. Blocks.
-    pub(super) fn dry_run(&self, validations: &[PushValidation]) -> Result<Vec<Message>, Error> {
-        self.entry(validations)?;
-        Ok(waiting::newly_blocked(self, None))
+    /// Like [`Self::submit`], but changes nothing. `has_foreign_secrets` is whether the commits have secrets that a real
+    /// run would encrypt anew. Blocks.
+    pub(super) fn dry_run(
+        &self,
+        validations: &[PushValidation],
+        has_foreign_secrets: bool,
+    ) -> Result<AcceptedChange, Error> {
+        match self.entry(validations) {
+            Err(Error::Secret(_)) if has_foreign_secrets => {}
+            entry => drop(entry?),
+        }
+        let blocked = waiting::newly_blocked(self, None);
+        Ok(AcceptedChange { applied: Vec::new(), blocked, notice: self.forecast(true)? })
+    }
+
+    /// The forecast for a change whose first command updates `boot` or creates a proposal.
+    fn forecast(&self, is_quarantined: bool) -> Result<RolloutNotice, Error> {
+        let mut parts = Vec::new();
+        for &PartUpdates { subcluster, quarantine, commands } in &self.parts {
+            let quarantine = quarantine.filter(|_| is_quarantined);
+            let commit = commands[0].new;
+            let base = subcluster.read_with(quarantine, |repository| {
+                base_of(subcluster, repository, &subcluster.snapshot(), commit.into())
+            })?;
+            parts.push(AssumedPart { subcluster, quarantine, base: base.into(), commit });
+        }
+        let options = self.options.recorded.clone();
+        AssumedChange { parts, options, at: self.options.at }.forecast(self.app, self.caller)
     }
 
     /// Makes the checks that follow the validation, and changes nothing. Secrets are checked here, so that no kind of

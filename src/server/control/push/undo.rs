@@ -1,42 +1,33 @@
-//! Selects whole changes, and establishes which of them a push undoes and whether that is urgent.
+//! Selects the changes to undo, and decides whether their undo is urgent.
 
 use std::collections::BTreeSet;
 
-use ecconfigd_api::{ChangeSelector, ErrorCode, Problem, RolloutStop, SelectedPart};
+use ecconfigd_api::RolloutOutcome::{Aborted, Complete, Stopped, Undone};
+use ecconfigd_api::{ChangeSelector, ErrorCode, Problem, Release, RolloutStop, UndoTarget};
 use ecconfigd_base::message::Message;
 use ecconfigd_base::secret_path;
-use ecconfigd_changes::prepare::{ChangeHistory, ChangeSelection, is_exact_undo, is_undone};
+use ecconfigd_changes::is_settings_only;
+use ecconfigd_changes::prepare::{ChangeHistory, ChangeSelection, SelectedPart};
 use ecconfigd_changes::secrets::changed_plaintexts;
-use ecconfigd_changes::{PushValidation, is_settings_only};
-use ecconfigd_fleet::rollout::{ChangeOptions, CommittedChange, reverted};
+use ecconfigd_fleet::rollout::{ChangeOptions, ChangePart, CommittedChange};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::Action;
-use ecconfigd_policy::approval::PROPOSALS;
 use ecconfigd_replication::Keyring;
-use ecconfigd_repository::{BOOT, Quarantine, Subcluster, SubclusterName, browse};
-use ecconfigd_state::Changes;
+use ecconfigd_repository::{BOOT, SubclusterName, browse};
 
-use super::{NewChange, PushOptions};
-use crate::rollouts::{local_status, reached_by};
-use crate::{App, Caller, Error};
+use crate::rollouts::{history, local_status, reached_by};
+use crate::{App, Caller, Error, included};
 
 /// The fewest digits that name a change: as many as messages print.
 const MIN_ID_LENGTH: usize = 7;
-
-/// What a client says that its push undoes: the push option `undo=SUBCLUSTER:SELECTOR`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct UndoClaim {
-    pub(crate) subcluster: String,
-    pub(crate) selector: ChangeSelector,
-}
 
 /// The changes of a subcluster that `selector` names, with their halves in other repositories. Blocks.
 ///
 /// # Errors
 /// If the revision or the stop does not exist, the changes cannot be undone as one, or the caller may not read all of
 /// them.
-pub fn select(
+pub(crate) fn select(
     app: &App,
     caller: &Caller,
     name: &str,
@@ -52,23 +43,11 @@ pub fn select(
         ChangeSelector::Stop(id) => history.stopped(&find_stop(app, caller, name, id)?)?,
     };
 
-    let is_joint = selection.changes.parts.len() > 1;
-    for part in &mut selection.changes.parts {
+    for part in &mut selection.parts {
         app.authorize(caller.actor(), Action::ReadFiles(&part.subcluster))?;
         part.reencrypted = reencrypted_secrets(app, part)?;
-        part.is_undone_half = is_joint
-            && is_undone(&*app.store.get(&part.subcluster)?, part)?
-                .unwrap_or_else(|| is_reverted(app, part));
     }
     Ok(selection)
-}
-
-/// Whether a revert of the oldest selected change is on record.
-fn is_reverted(app: &App, part: &SelectedPart) -> bool {
-    let Some(oldest) = part.spans.last() else { return false };
-    let changes =
-        app.log.state().changes.between(&part.subcluster, oldest.parent, part.newest.commit);
-    changes.first().is_some_and(|change| change.is_among(&reverted(&changes)))
 }
 
 /// The value of [`SelectedPart::reencrypted`], without which a key rotation would keep a secret from being reverted.
@@ -83,7 +62,7 @@ fn reencrypted_secrets(app: &App, part: &SelectedPart) -> Result<Vec<String>, Er
             continue;
         }
         let keys = || Keyring::of(&app.log).private_keys(&part.subcluster);
-        let changed = changed_plaintexts(&subcluster, span.commit, part.newest.commit, keys)?;
+        let changed = changed_plaintexts(&subcluster, None, span.commit, part.newest.commit, keys)?;
         reencrypted.extend(paths.into_iter().filter(|path| !changed.contains(path)));
     }
     Ok(reencrypted)
@@ -103,56 +82,26 @@ fn find_stop(app: &App, caller: &Caller, name: &str, id: &str) -> Result<Rollout
     })
 }
 
-/// Repeats the undo that a push claims to be. If the push has the same result, returns its options with the undone
-/// changes. Blocks.
-pub(super) fn verify_undo(
-    change: &NewChange<'_>,
-    validations: &[PushValidation],
-) -> Result<PushOptions, Error> {
-    let NewChange { app, caller, options, .. } = *change;
-    let Some(claim) = &options.undo else { return Ok(options.clone()) };
-    // The objects of a rejected push may be unsafe to read.
-    if validations.iter().any(PushValidation::has_rejection) {
-        return Ok(options.clone());
-    }
-
-    let selection = select(app, caller, &claim.subcluster, &claim.selector)?;
-    // Other content could bring back what was undone, and would end its stop without a retry.
-    if let Some(half) =
-        change.parts.iter().find(|half| selection.changes.part(half.name()).is_none())
-    {
-        return Err(false_claim(half.name()));
-    }
-    for part in &selection.changes.parts {
-        if !is_exact_undo(&*app.store.get(&part.subcluster)?, part, pushed_half(change, part)?)? {
-            return Err(false_claim(&part.subcluster));
-        }
-    }
-    let mut options = options.clone();
-    record_undo(app, &claim.selector, selection, &mut options.recorded)?;
-    Ok(options)
-}
-
 /// Records that a change undoes `selection`, and makes it urgent if that is the default. Blocks.
 pub(super) fn record_undo(
     app: &App,
     selector: &ChangeSelector,
-    selection: ChangeSelection,
+    selection: &ChangeSelection,
     options: &mut ChangeOptions,
 ) -> Result<(), Error> {
-    options.now |= is_urgent_by_default(app, selector, &selection)?;
-    options.reverts = selection.ids;
+    options.now |= is_urgent_by_default(app, selector, selection)?;
+    options.reverts.clone_from(&selection.ids);
     Ok(())
 }
 
 /// An undo skips the waves if it stops a change from spreading, or returns to files that the nodes have run. Any other
-/// undo produces untested files, and the undo of an undo brings back files that somebody has found wrong.
+/// undo produces untested files. The undo of an undo or of a fix brings back files that somebody has found wrong.
 fn is_urgent_by_default(
     app: &App,
     selector: &ChangeSelector,
     selection: &ChangeSelection,
 ) -> Result<bool, Error> {
-    if selection.changes.is_settings_only {
+    if selection.is_settings_only || returns_to_stopped(app, selection).is_some() {
         return Ok(false);
     }
     if matches!(selector, ChangeSelector::After(_)) {
@@ -160,7 +109,7 @@ fn is_urgent_by_default(
     }
 
     let state = app.log.state();
-    let parts = &selection.changes.parts;
+    let parts = &selection.parts;
     let record =
         |id: &Id| parts.iter().find_map(|part| state.changes.committed_at(&part.subcluster, *id));
     let undone: Vec<CommittedChange> = selection.ids.iter().filter_map(record).collect();
@@ -178,11 +127,47 @@ fn is_urgent_by_default(
     let mut repositories = BTreeSet::from([GLOBAL.to_owned()]);
     repositories.extend(parts.iter().flat_map(|part| reached_by(app, &part.subcluster)));
     for name in repositories {
-        if has_change_after(&state.changes, &*app.store.get(&name)?, number)? {
+        if newest_change(app, &name)?.is_some_and(|(_, change)| change.number > number) {
             return Ok(false);
         }
     }
     Ok(true)
+}
+
+/// A warning if the undo leaves a change that was stopped or undone in its rollout, and that has never been stable
+/// without the selected changes. They may be its fix, also from the other repository. Blocks.
+pub(super) fn returns_to_stopped(app: &App, selection: &ChangeSelection) -> Option<Message> {
+    let remains = |name: &str, revision| {
+        let part = selection.parts.iter().find(|part| part.subcluster == name);
+        let parent = part.and_then(|part| part.spans.last()).map(|span| span.parent);
+        let commit = parent.unwrap_or_else(|| app.log.state().value_of(name, BOOT));
+        included::contains(app, name, commit, revision)
+    };
+    let check = |part: &SelectedPart, reached: &str| {
+        let first = part.revisions().last()?;
+        let is_earlier = |release: Release| release.half(&part.subcluster).revision < first;
+        for record in history(app, reached) {
+            match record.outcome {
+                Complete if is_earlier(record.release) => break,
+                Stopped | Aborted | Undone if is_earlier(record.base) => {}
+                _ => continue,
+            }
+            for name in [reached, GLOBAL] {
+                let mut changed =
+                    record.base.half(name).revision + 1..=record.release.half(name).revision;
+                let Some(last) = changed.rfind(|number| remains(name, *number)) else { continue };
+                let text =
+                    format!("this returns to revision {last} of {name}, whose rollout was stopped");
+                let hint =
+                    format!("to see why, run `eccfg rollout history --subcluster {reached}`");
+                return Some(Message::new(text).hint(hint));
+            }
+        }
+        None
+    };
+    selection.parts.iter().find_map(|part| {
+        reached_by(app, &part.subcluster).iter().find_map(|reached| check(part, reached))
+    })
 }
 
 fn is_stable_everywhere(app: &App, part: &SelectedPart) -> bool {
@@ -193,55 +178,137 @@ fn is_stable_everywhere(app: &App, part: &SelectedPart) -> bool {
     })
 }
 
-/// Whether a repository has a change with a higher number. Changes to the settings alone reach no mail server.
-fn has_change_after(
-    changes: &Changes,
-    subcluster: &Subcluster,
-    number: u64,
-) -> Result<bool, Error> {
-    let name = subcluster.name().as_str();
+/// The last revision and the record of the newest change that reaches a mail server, which one to the settings alone does
+/// not. `None` if it has no record. Blocks.
+fn newest_change(app: &App, name: &str) -> Result<Option<(u64, CommittedChange)>, Error> {
+    let subcluster = app.store.get(name)?;
+    let state = app.log.state();
     let mut last = subcluster.snapshot().head.map_or(0, |head| head.revision);
     while last > 0 {
-        let change = changes.committed_at(name, browse::commit_of(subcluster, last)?.into());
-        let Some(change) = change.filter(|change| change.number > number) else { break };
+        let change = state.changes.committed_at(name, browse::commit_of(&subcluster, last)?.into());
+        let Some(change) = change else { break };
         let part = change.parts.iter().find(|part| part.subcluster == name);
         let base = part.and_then(|part| subcluster.revision_of(part.parent));
         match base.filter(|base| *base < last) {
-            Some(base) if is_settings_only(subcluster, base, last)? => last = base,
-            _ => return Ok(true),
+            Some(base) if is_settings_only(&subcluster, base, last)? => last = base,
+            _ => return Ok(Some((last, change))),
         }
     }
-    Ok(false)
+    Ok(None)
 }
 
-/// The commit that the change has for the repository of `part`, if any.
-fn pushed_half<'a>(
-    change: &NewChange<'a>,
-    part: &SelectedPart,
-) -> Result<Option<(Id, &'a Quarantine)>, Error> {
-    let Some(half) = change.parts.iter().find(|half| half.name() == part.subcluster) else {
-        return Ok(None);
+/// A warning if undoing the newest changes of a subcluster leaves a later change to `global`, which its nodes also run.
+/// Blocks.
+pub(super) fn later_global_change(
+    app: &App,
+    name: &str,
+    selection: &ChangeSelection,
+    selector: &ChangeSelector,
+) -> Result<Option<Message>, Error> {
+    let subcluster = app.store.get(name)?;
+    let since = match *selector {
+        ChangeSelector::After(revision) => revision,
+        ChangeSelector::Revision(revision) if revision == subcluster.head()?.revision => revision,
+        _ => return Ok(None),
     };
-    match (half.commands, half.quarantine) {
-        // The undo may be right for an older revision, so the client must retry.
-        ([command], _) if command.name == BOOT && command.old != part.newest.commit => {
-            Err(Problem::fetch_first().into())
-        }
-        ([command], Some(quarantine))
-            if command.name == BOOT || command.name.starts_with(PROPOSALS) =>
-        {
-            Ok(Some((command.new, quarantine)))
-        }
-        _ => Err(false_claim(&part.subcluster)),
-    }
+    let commit = browse::commit_of(&subcluster, since)?.into();
+    let number =
+        app.log.state().changes.committed_at(name, commit).map_or(0, |change| change.number);
+    let later = newest_change(app, GLOBAL)?.filter(|(revision, change)| {
+        name != GLOBAL
+            && *revision > 1
+            && change.number > number
+            && !change.is_among(&selection.ids)
+    });
+    Ok(later.map(|(revision, _)| {
+        Message::new(format!(
+            "revision {revision} of global is newer than revision {since} of {name}, and stays"
+        ))
+        .hint(format!("to undo it for all subclusters, run `eccfg undo --global {revision}`"))
+    }))
 }
 
-fn false_claim(subcluster: &str) -> Error {
-    Error::BadRequest(
-        format!(
-            "the push does not undo the changes that it names in the newest revision of \
-             {subcluster}"
-        )
-        .into(),
-    )
+/// The newest committed change that has waited under this ID, as a proposal or a scheduled change.
+pub fn undo_by_id(app: &App, name: &str, id: &str) -> Option<UndoTarget> {
+    [name, GLOBAL].into_iter().find_map(|name| {
+        let subcluster = app.store.get(name).ok()?;
+        let changes = app.log.state().changes.committed_to(name);
+        let named = changes.iter().filter(|change| change.name.as_deref() == Some(id));
+        let revision =
+            named.filter_map(|change| subcluster.revision_of(change.part(name)?.commit)).max()?;
+        Some(UndoTarget { subcluster: name.to_owned(), undo: ChangeSelector::Revision(revision) })
+    })
+}
+
+/// What `eccfg undo` acts on in a subcluster if no change is named: the stopped changes, or else the newest one. Blocks.
+///
+/// # Errors
+/// If there is no change, or the user may well mean another one than the newest.
+pub fn default_undo(app: &App, caller: &Caller, name: &str) -> Result<UndoTarget, Error> {
+    if let Some(stop) = local_status(app, name).stop {
+        let (subcluster, undo) = stop.selector();
+        return Ok(UndoTarget { subcluster: subcluster.to_owned(), undo });
+    }
+    let refuse = |message| Err(Error::Rejected(message));
+    let command =
+        |name: &str, revision: u64| format!("run `eccfg undo --subcluster {name} {revision}`");
+    let mut changes = Vec::new();
+    // Of equal elements the last is the maximum, so a joint change is named by its subcluster.
+    for name in [GLOBAL, name] {
+        let found = newest_change(app, name)?.filter(|(revision, _)| *revision > 1);
+        changes.extend(found.map(|(revision, change)| (name, revision, change)));
+    }
+    let newest = changes.into_iter().max_by_key(|(.., change)| change.number);
+    let number = newest.as_ref().map_or(0, |(.., change)| change.number);
+    let other = match &newest {
+        Some((name, revision, _)) => {
+            format!("to undo revision {revision} of {name}, {}", command(name, *revision))
+        }
+        None => format!("to list the revisions, run `eccfg log --oneline --subcluster {name}`"),
+    };
+
+    let state = app.log.state();
+    let waiting =
+        state.changes.with_part_in(name).into_iter().chain(state.changes.with_part_in(GLOBAL));
+    // A waiting change is based on the revisions that were the newest when it was pushed.
+    let is_newest = |part: &ChangePart| state.value_of(&part.subcluster, BOOT) == part.parent;
+    let own = waiting.filter(|record| record.account.as_ref() == Some(&caller.account().name));
+    let own = own.filter(|record| record.is_open() && record.change.parts.iter().all(is_newest));
+    if let Some(record) = own.max_by_key(|record| record.version) {
+        let id = &record.name;
+        let message = Message::new(format!(
+            "name the change to undo: your change {id} is the newest, but is not committed yet"
+        ));
+        return refuse(
+            message
+                .hint(format!("to cancel it, run `eccfg undo {}/{id}`", record.subcluster()))
+                .hint(other),
+        );
+    }
+    let global = app.store.get(GLOBAL)?.head()?;
+    let settings =
+        state.changes.committed_at(GLOBAL, global.commit).filter(|change| change.number > number);
+    if settings.is_some() && global.revision > 1 {
+        let message =
+            Message::new("name the change to undo: the newest one only changes the settings");
+        return refuse(
+            message.hint(format!("to undo that, {}", command(GLOBAL, global.revision))).hint(other),
+        );
+    }
+    match newest {
+        None => refuse(Message::new(format!("{name} has no change to undo")).hint(other)),
+        // Whoever repeats the command, or follows a colleague by a second, does not want the bad change back.
+        Some((name, revision, change)) if !change.options.reverts.is_empty() => refuse(
+            Message::new(format!(
+                "name the change to undo: the newest one, revision {revision} of {name}, is an undo"
+            ))
+            .hint(format!(
+                "to find an earlier change, run `eccfg log --oneline --subcluster {name}`"
+            ))
+            .hint(format!("to bring back what it has undone, {}", command(name, revision))),
+        ),
+        Some((name, revision, _)) => {
+            Ok(UndoTarget { subcluster: name.to_owned(), undo: ChangeSelector::Revision(revision) })
+        }
+    }
 }

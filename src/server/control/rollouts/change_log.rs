@@ -94,7 +94,7 @@ impl ChangeLog for RecordedChanges<'_> {
     fn changed_files(&self, name: &str, from: Id, to: Id) -> Option<BTreeSet<String>> {
         let subcluster = self.app.store.get(name).ok()?;
         let keys = || Keyring::of(&self.app.log).private_keys(name);
-        let files = secrets::changed_plaintexts(&subcluster, from, to, keys);
+        let files = secrets::changed_plaintexts(&subcluster, None, from, to, keys);
         files.inspect_err(|error| tracing::debug!("cannot compare {to} of {name}: {error}")).ok()
     }
 

@@ -4,6 +4,8 @@
 //! |---|---|
 //! | `view` | assignments and status from this member's copy of the state |
 //! | `submission` | what a new change needs before it is committed |
+//! | `forecast` | how a change will reach the nodes |
+//! | `notice` | the forecast in words |
 //! | `change_log` | the recorded changes, as the planner reads them |
 //! | `requests` | the requests to the leader |
 //! | `reports` | how changed node reports get into the leader's table |
@@ -13,6 +15,8 @@
 
 mod change_log;
 mod driver;
+mod forecast;
+mod notice;
 mod reports;
 mod requests;
 mod series;
@@ -42,18 +46,19 @@ use crate::app::App;
 use crate::push::checked_reason;
 use crate::{Caller, Error, node_identity};
 
-pub(crate) use self::change_log::{ComparisonCache, RecordedChanges};
 pub(crate) use self::driver::drive;
+pub(crate) use self::forecast::{AssumedChange, AssumedPart, ReleasesBefore};
+pub(crate) use self::notice::RolloutNotice;
 pub(crate) use self::reports::send_reports;
 pub(crate) use self::requests::PlannerLink;
 pub(crate) use self::series::store_series;
 pub use self::series::traffic;
 pub(crate) use self::step::went_back;
-pub(crate) use self::submission::{is_anything_ahead, prepare_for_change};
+pub(crate) use self::submission::prepare_for_change;
+pub(crate) use self::view::reached_by;
 pub use self::view::{
     SubclusterRollout, await_new_epoch, history, local_status, local_statuses, planned, state_of,
 };
-pub(crate) use self::view::{reached_by, time_zones};
 
 /// After this time without a response from the leader, the status has no nodes and deadlines.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -331,14 +336,14 @@ fn rejection(error: CommandError, subcluster: &str) -> Error {
             RolloutAction::Abort,
             RolloutPhase::None | RolloutPhase::Complete,
         ) => format!(
-            "to undo the latest change on all nodes, run `eccfg revert-revision --subcluster {subcluster} HEAD`"
+            "to undo the latest change on all nodes, run `eccfg undo --subcluster {subcluster}`"
         ),
         CommandError::Global => {
             "to see which subclusters are affected, run `eccfg rollout --subcluster global`"
                 .to_owned()
         }
         CommandError::WrongPhase(_, RolloutPhase::Stopped) => format!(
-            "to see how to revert, fix or retry it, run `eccfg rollout --subcluster {subcluster}`"
+            "to see how to undo, fix or retry it, run `eccfg rollout --subcluster {subcluster}`"
         ),
         _ => format!("to see its state, run `eccfg rollout status --subcluster {subcluster}`"),
     };

@@ -1,12 +1,11 @@
 //! What a new change needs from the rollouts before it is committed.
 
 use ecconfigd_api::RolloutAction;
-use ecconfigd_fleet::rollout::{ChangeLog, ChangeOptions, PlannerCommand};
+use ecconfigd_fleet::rollout::{ChangeOptions, PlannerCommand};
 use ecconfigd_policy::access::Action;
 use ecconfigd_replication::Submission;
 
-use super::change_log::{ComparisonCache, RecordedChanges};
-use super::view::{SubclusterRollout, reached_by, state_of};
+use super::view::{SubclusterRollout, reached_by};
 use crate::{App, Caller, Error};
 
 /// Precedes every proposal and every move of `boot` in these subclusters. Blocks.
@@ -32,13 +31,4 @@ pub(crate) fn prepare_for_change(
         }
     }
     Ok(())
-}
-
-/// Whether an urgent change with these options would have to wait for earlier changes in a subcluster. Blocks.
-pub(crate) fn is_anything_ahead(app: &App, subcluster: &str, options: &ChangeOptions) -> bool {
-    let Some(rollout) = state_of(app, subcluster) else { return false };
-    let state = app.log.state();
-    let log = RecordedChanges { app, changes: &state.changes, cache: &ComparisonCache::default() };
-    let ahead = log.pending(subcluster, rollout.released().id(), rollout.newest.id());
-    ahead.iter().any(|change| !change.is_urgent && !options.reverts.contains(&change.id))
 }

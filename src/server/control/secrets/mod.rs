@@ -31,7 +31,7 @@ use self::node_reads::NodeRead;
 pub(crate) use self::node_reads::SecretReads;
 use crate::limits::MAX_SECRET_KEYS;
 use crate::push::Push;
-use crate::subclusters::Administrator;
+use crate::subclusters::{Administrator, PickPurpose};
 use crate::{App, Caller, Error};
 
 /// How many times the destruction of a key is attempted when it races with commits.
@@ -423,22 +423,24 @@ fn may_read(app: &App, caller: &Caller, name: &str) -> Result<bool, Error> {
     Ok(access::authorize(caller.actor(), Action::ReadSecrets(name), &settings).is_ok())
 }
 
-/// The patch of a proposal for this reviewer. It says whether the plaintext of a secret changes only to those who may
-/// read it, because others could test guesses by proposing them. Blocks.
+/// The keys with which secrets are compared for this caller. There are none unless it may read them, because it could
+/// otherwise test guesses without committing them. Blocks.
+pub(crate) fn comparison_keys(app: &App, caller: &Caller, name: &str) -> SubclusterKeys {
+    if caller.is_administrator() && may_read(app, caller, name).unwrap_or(false) {
+        Keyring::of(&app.log).private_keys(name)
+    } else {
+        SubclusterKeys::default()
+    }
+}
+
+/// The patch of a proposal for this reviewer. Blocks.
 pub fn compared_patch(
     app: &App,
     caller: &Caller,
     review: &Review,
     is_masked: bool,
 ) -> Result<Diff, Error> {
-    let keys_of = |name: &str| {
-        if caller.is_administrator() && may_read(app, caller, name).unwrap_or(false) {
-            Keyring::of(&app.log).private_keys(name)
-        } else {
-            SubclusterKeys::default()
-        }
-    };
-    Ok(review.patch(is_masked, keys_of)?)
+    Ok(review.patch(is_masked, |name| comparison_keys(app, caller, name))?)
 }
 
 /// The paths of the secrets that have the same plaintext in two revisions. The caller must be allowed to read both, or
@@ -577,6 +579,7 @@ pub(crate) fn for_overlay(
     commit: Id,
     target: &Subcluster,
     onto: Option<Id>,
+    purpose: PickPurpose,
 ) -> Result<OverlaidSecrets, Error> {
     let paths = to_copy(administrator, source, commit, target.name().as_str())?;
     let mut equal = BTreeSet::new();
@@ -587,6 +590,9 @@ pub(crate) fn for_overlay(
         }
     }
     let (same, others): (Vec<_>, Vec<_>) = paths.into_iter().partition(|path| equal.contains(path));
-    let ciphertexts = reencrypt(administrator, source, target, commit, &others)?;
+    let ciphertexts = match purpose {
+        PickPurpose::Preview => Vec::new(),
+        PickPurpose::Commit => reencrypt(administrator, source, target, commit, &others)?,
+    };
     Ok(OverlaidSecrets { same, reencrypted: others.into_iter().zip(ciphertexts).collect() })
 }

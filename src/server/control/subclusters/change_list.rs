@@ -15,6 +15,7 @@ use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::masking::mask;
 use ecconfigd_policy::access::Action;
 use ecconfigd_repository::browse;
+use ecconfigd_state::WaitingChange;
 use tokio::time::{Instant, timeout_at};
 
 use crate::{App, Caller, Error, approval, rollouts};
@@ -209,15 +210,18 @@ impl Collector<'_> {
     }
 
     fn add_uncommitted(&mut self) {
+        let ChangeQuery { subcluster, id } = self.query;
+        let is_selected = |record: &WaitingChange| {
+            id.as_ref().is_none_or(|id| record.name == *id)
+                && subcluster.as_ref().is_none_or(|only| record.change.part(only).is_some())
+        };
         let mut found = Vec::new();
         for name in self.app.store.names() {
             let name = name.as_str();
-            if self.query.subcluster.as_ref().is_some_and(|only| only != name)
-                || !self.may_read(name)
-            {
+            if !self.may_read(name) {
                 continue;
             }
-            match approval::list_where(self.app, name, |_| true) {
+            match approval::list_where(self.app, name, is_selected) {
                 Ok(statuses) => found.extend(statuses),
                 Err(error) => self.warn(name, &error),
             }
@@ -253,8 +257,9 @@ fn describe_committed(
         return Ok(None);
     }
     let info = browse::revision_info(&subcluster, own.last)?;
+    let record = app.log.state().changes.ending_at(&own.subcluster, info.commit).cloned();
     Ok(Some(ListedChange {
-        id: format!("{:.7}", info.commit),
+        id: record.and_then(|record| record.name).unwrap_or_else(|| format!("{:.7}", info.commit)),
         subclusters: revisions.iter().map(|span| span.subcluster.clone()).collect(),
         author: app.author(&own.subcluster, &info),
         subject: info.subject(),

@@ -1,24 +1,21 @@
 //! Creating, copying, deleting and undeleting subclusters.
 
-use ecconfigd_api::{ErrorCode, Problem};
+use ecconfigd_api::{CommitRequest, ErrorCode, Problem, SubclusterRevision};
 use ecconfigd_base::message::Message;
 use ecconfigd_base::print::printable;
 use ecconfigd_base::secret_path::SUFFIX;
 use ecconfigd_changes as changes;
-use ecconfigd_changes::prepare::{NewFiles, OverlaidFiles};
+use ecconfigd_changes::prepare::OverlaidFiles;
 use ecconfigd_changes::{Findings, PreparedChange, active_settings, prepare};
-use ecconfigd_git::merge::revision::copy_message;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_policy::access::Action;
 use ecconfigd_policy::{approval, authorize_deletion};
 use ecconfigd_repository as repository;
 use ecconfigd_repository::{Subcluster, SubclusterName};
 use ecconfigd_state::{Command, Operation, Origin, Overrides, RETENTION_DAYS};
 
-use super::{Administrator, new_name};
+use super::{Administrator, PickPurpose, new_name};
 use crate::error::Error;
-use crate::push::Push;
 use crate::{scheduled, secrets};
 
 /// What a new subcluster starts with.
@@ -131,26 +128,13 @@ fn check(
     Ok(())
 }
 
-/// How many times a copy is attempted when it races with commits to the destination.
-const MAX_ATTEMPTS: usize = 5;
-
-/// Copies a subcluster. With `history`, creates `to` as a full copy. Otherwise, commits the newest files to `to`.
-/// Secrets are encrypted for `to`, provided that the caller may read them.
+/// Creates `to` with the history of `source`. Secrets are encrypted for `to`, provided that the caller may read them.
 ///
 /// # Errors
-/// If a subcluster is missing, `history` is set and `to` already exists, or the change cannot be committed.
-pub async fn copy(
-    administrator: Administrator,
-    source: String,
-    to: String,
-    history: bool,
-) -> Result<(), Error> {
-    if history {
-        let name = new_name(&to)?;
-        administrator.run(move |administrator| with_history(administrator, &source, &name)).await
-    } else {
-        administrator.run(move |administrator| overlay(administrator, &source, &to)).await
-    }
+/// If `source` is missing, `to` already exists, or the change cannot be committed.
+pub async fn copy(administrator: Administrator, source: String, to: String) -> Result<(), Error> {
+    let name = new_name(&to)?;
+    administrator.run(move |administrator| with_history(administrator, &source, &name)).await
 }
 
 fn with_history(
@@ -183,9 +167,7 @@ fn with_history(
     }
 
     // Only an existing subcluster can have a key, so the secrets follow in a revision of their own.
-    let created = app.store.get(name.as_str()).map_err(Error::from);
-    let key = created.and_then(|created| secrets::current_or_first_key(administrator, &created));
-    key.and_then(|_| overlay(administrator, from.as_str(), name.as_str())).map_err(|error| {
+    reencrypt(administrator, &source, name).map_err(|error| {
         tracing::warn!(
             "cannot encrypt the secrets of {from} for the new subcluster {name}: {error}"
         );
@@ -226,53 +208,18 @@ fn require_unprotected_secrets(
     Err(Problem::new(ErrorCode::InvalidSecret, message).into())
 }
 
-fn overlay(administrator: &Administrator, source: &str, destination: &str) -> Result<(), Error> {
-    administrator.app.authorize(administrator.caller.actor(), Action::Push(destination))?;
-    let source = administrator.app.store.get(source)?;
-    let destination = administrator.app.store.get(destination)?;
-    for _ in 1..MAX_ATTEMPTS {
-        match overlay_once(administrator, &source, &destination) {
-            Err(Error::Repository(repository::Error::Stale { .. })) => {}
-            result => return result,
-        }
-    }
-    overlay_once(administrator, &source, &destination)
-}
-
-/// Copies one subcluster's files over another's. The commit is validated and logged like a push.
-fn overlay_once(
+/// Commits the files of `source` over those of its new copy, which encrypts the secrets for that.
+fn reencrypt(
     administrator: &Administrator,
     source: &Subcluster,
-    destination: &Subcluster,
+    name: &SubclusterName,
 ) -> Result<(), Error> {
-    let Administrator { app, caller, .. } = administrator;
-    let from = source.head()?;
-    // Read first, so that a commit during the comparison of the secrets makes this one stale.
-    let parent = destination.snapshot().head.map_or(0, |head| head.revision);
-    let copied = overlaid_files(administrator, source, from.commit, destination)?;
-    let message = copy_message(
-        source.name().as_str(),
-        from.revision,
-        from.commit.into(),
-        destination.name().as_str(),
-    );
-    let files = NewFiles::Overlaid(&copied);
-    let prepared =
-        prepare::commit(destination, parent, files, &caller.author(), &message, &app.spool_dir)?;
-    let Some((boot, quarantine)) = prepared else { return Ok(()) };
-    let prepared = PreparedChange::new(vec![boot], quarantine);
-    Push { app, subcluster: destination, caller }.commit(&prepared, caller.submission())?;
-    let who = &caller.label();
-    let client = caller.client;
-    let from = source.name();
-    let name = destination.name();
-    tracing::info!(
-        account = caller.account().name,
-        %client,
-        subcluster = %name,
-        "{who} copied the files of subcluster {from} into {name} (client {client})",
-    );
-    Ok(())
+    let created = administrator.app.store.get(name.as_str())?;
+    secrets::current_or_first_key(administrator, &created)?;
+    let revision = created.head()?.revision;
+    let copy = Some(SubclusterRevision { subcluster: source.name().to_string(), revision });
+    let request = CommitRequest { expected_revision: revision, copy, ..CommitRequest::default() };
+    administrator.commit(&created, &request).map(drop)
 }
 
 /// The files of a commit of `source`, with its secrets encrypted for `destination`. Blocks.
@@ -281,11 +228,12 @@ pub(crate) fn overlaid_files<'a>(
     source: &'a Subcluster,
     commit: Id,
     destination: &Subcluster,
+    purpose: PickPurpose,
 ) -> Result<OverlaidFiles<'a>, Error> {
     source.check_not_in_conflict()?;
     destination.check_not_in_conflict()?;
     let onto = destination.snapshot().head.map(|head| head.commit);
-    let secrets = secrets::for_overlay(administrator, source, commit, destination, onto)?;
+    let secrets = secrets::for_overlay(administrator, source, commit, destination, onto, purpose)?;
     Ok(OverlaidFiles { source, commit, secrets })
 }
 

@@ -1,9 +1,9 @@
-//! Applies a change of another subcluster. This only computes the files, which the caller then previews or commits as
-//! [`NewFiles::Merged`](prepare::NewFiles::Merged) with [`Push::commit_draft`](crate::push::Push::commit_draft).
+//! Applies a change of another subcluster. This only computes the files, which the caller then previews or commits.
 
 use std::collections::BTreeSet;
 
-use ecconfigd_api::ChangeSelector;
+use ecconfigd_api::{ChangeSelector, SubclusterRevision};
+use ecconfigd_base::message::Message;
 use ecconfigd_changes::prepare;
 use ecconfigd_changes::prepare::{MergedRevision, PickedSecrets};
 use ecconfigd_git::protocol::Id;
@@ -14,12 +14,12 @@ use ecconfigd_repository::Subcluster;
 use super::Administrator;
 use crate::error::Error;
 use crate::push::select;
-use crate::secrets;
+use crate::{included, secrets};
 
-/// What the result of a cherry-pick is needed for.
+/// What the result of a cherry-pick or a copy is needed for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PickPurpose {
-    /// Nothing is written: no key is created, no audit record is added, and new secrets are only listed.
+pub(crate) enum PickPurpose {
+    /// Nothing is written: no key is created, no audit record is added, and new secrets stay as they are.
     Preview,
     /// New secrets are encrypted for the target.
     Commit,
@@ -30,13 +30,15 @@ pub enum PickPurpose {
 /// # Errors
 /// If a subcluster or the revision does not exist, only one of them is `global`, or the caller may not read the files
 /// or the changed secrets.
-pub fn cherry_pick(
+pub(crate) fn cherry_pick(
     administrator: &Administrator,
-    source: &str,
-    revision: u64,
+    source: &SubclusterRevision,
+    paths: &[String],
     target: &str,
     purpose: PickPurpose,
 ) -> Result<MergedRevision, Error> {
+    let revision = source.revision;
+    let source = source.subcluster.as_str();
     if (source == GLOBAL) != (target == GLOBAL) {
         let text = "cannot cherry-pick between global and another subcluster";
         return Err(Error::BadRequest(text.into()));
@@ -46,13 +48,28 @@ pub fn cherry_pick(
         app.authorize(caller.actor(), Action::ReadFiles(name))?;
     }
     let selection = select(app, caller, source, &ChangeSelector::Revision(revision))?;
-    selection.changes.check_other_half(source)?;
-    let change = selection.changes.part(source).and_then(|part| part.spans.first().copied());
+    // Whoever names files has asked for a part of the change.
+    for other in selection.parts.iter().filter(|part| part.subcluster != source && paths.is_empty())
+    {
+        let name = &other.subcluster;
+        if !other
+            .revisions()
+            .all(|number| included::contains(app, name, other.newest.commit, number))
+        {
+            let message = Message::new(format!(
+                "cannot cherry-pick: the change also has a half in {name}, which has been undone"
+            ))
+            .hint(format!("first undo that undo; to find it, run `eccfg log --subcluster {name}`"));
+            return Err(Error::Rejected(message));
+        }
+    }
+    let own = selection.parts.iter().find(|part| part.subcluster == source);
+    let change = own.and_then(|part| part.spans.first().copied());
     let change = change.expect("the selection has the revision that was named");
     let source = app.store.get(source)?;
     let target = app.store.get(target)?;
     let secrets = CallerSecrets { administrator, source: &source, target: &target, purpose };
-    prepare::cherry_pick(&source, &target, change, &secrets)
+    prepare::cherry_pick(&source, &target, change, paths, &secrets)
 }
 
 /// The secrets of a source and a target, as far as the caller may read them.

@@ -6,6 +6,7 @@ use std::io::Read;
 use std::sync::Arc;
 
 use ecconfigd_api::SavedCommit;
+use ecconfigd_api::query::parameter;
 use ecconfigd_changes::SavedFile;
 use ecconfigd_control::limits::MAX_SAVED_FILE;
 use ecconfigd_control::{Error, node_identity};
@@ -16,6 +17,9 @@ use ecconfigd_repository::Subcluster;
 use crate::endpoints::{Call, HandlerResult};
 use crate::request::json;
 use crate::request::upload::Upload;
+
+/// Maximum length of a message, in characters. Any node can send one.
+const MAX_REASON: usize = 200;
 
 /// Responds with the commit that contains the file, or `null` if the content is unchanged.
 ///
@@ -33,6 +37,9 @@ pub(crate) async fn put(call: Call<'_>, subcluster: Arc<Subcluster>) -> HandlerR
     };
     let committer = &node_identity::commit_identity(app, caller, &node)?;
 
+    let reason = parameter(request.uri().query(), "message")?.unwrap_or_default();
+    let reason = reason.replace(char::is_control, " ").chars().take(MAX_REASON).collect();
+
     let (head, body) = request.into_parts();
     let upload = Upload::receive(&head.headers, body, MAX_SAVED_FILE, app, committer).await?;
     // The client decides how long its body takes, and its credential may have ended meanwhile.
@@ -42,7 +49,7 @@ pub(crate) async fn put(call: Call<'_>, subcluster: Arc<Subcluster>) -> HandlerR
     let read_masked = move || read(&upload).map(|content| masked(&content, is_patch));
     let content = app.pools.writes.run(caller.client, read_masked).await??;
     let share = app.quotas.bodies.take_for(committer, content.len())?;
-    let file = SavedFile { node, path, content };
+    let file = SavedFile { node, path, content, reason };
     let commit = app
         .saves
         .save(app, subcluster, committer, caller.submission().authority, file, share)

@@ -3,7 +3,6 @@
 #[cfg(test)]
 use ecconfigd_api::*;
 use ecconfigd_control::subclusters::InitialContent::{NoFiles, NoHistory, Templates};
-use ecconfigd_control::{approval, scheduled};
 use ecconfigd_policy::access::Action;
 #[cfg(test)]
 use serde_json::{Value, json};
@@ -11,7 +10,7 @@ use serde_json::{Value, json};
 use super::Methods::{Any, Delete, Get, Post, Put};
 use super::git::{info_refs, receive_pack, upload_pack};
 use super::subclusters::{
-    access, commits, inspect, leader, lifecycle, proposals, rollout, secrets, selection, status,
+    access, commits, inspect, leader, lifecycle, proposals, rollout, secrets, status,
 };
 #[cfg(test)]
 use super::tests::openapi::{COMMIT, PASSWORD, TEXT};
@@ -200,6 +199,7 @@ static AUTHENTICATED: &[Route] = &[
             #[cfg(test)]
             openapi: |entry| entry.named("saveNodeFile", "Save a node's running file")
                 .documented_as("/config/{subcluster}/running/{node}/{path}")
+                .query::<String>("message", "Why the file is saved, for the history.")
                 .binary_body("application/octet-stream")
                 .returns::<SavedCommit>(200, "The file is saved."),
         }],
@@ -351,9 +351,8 @@ static AUTHENTICATED: &[Route] = &[
             action: |_| Action::Commit,
             handler: RouteHandler::Boxed(|call| Box::pin(lifecycle::copy(call))),
             #[cfg(test)]
-            openapi: |entry| entry.named("copySubcluster", "Copy a subcluster")
-                .body::<CopyRequest>(json!({ "to": "west", "history": true }))
-                .returns::<SubclusterHead>(200, "The existing destination.")
+            openapi: |entry| entry.named("copySubcluster", "Create a subcluster with the history of another")
+                .body::<CopyRequest>(json!({ "to": "west" }))
                 .returns::<SubclusterHead>(201, "The new destination."),
         }],
         ..Route::DEFAULT
@@ -425,18 +424,44 @@ static AUTHENTICATED: &[Route] = &[
 
     // Changes
     Route {
-        path: "/subclusters/{subcluster}/selection",
+        path: "/subclusters/{subcluster}/effect",
         operations: &[Operation {
             method: Get,
             action: |url| Action::ReadFiles(url.subcluster()),
-            handler: RouteHandler::Boxed(|call| Box::pin(selection::get(call))),
+            handler: RouteHandler::Boxed(|call| Box::pin(commits::effect(call))),
             #[cfg(test)]
-            openapi: |entry| entry.named("selectChanges", "List the revisions that an undo would cover")
-                .description("Give exactly one of the parameters.")
-                .query::<u64>("revision", "Selects the change that has this revision.")
-                .query::<u64>("after", "Selects all changes after this revision.")
-                .query::<String>("stop", "Selects the changes that the stop with this ID holds back.")
-                .returns::<SelectedChanges>(200, "The revisions of the changes, in each repository."),
+            openapi: |entry| entry.named("getEffect", "Find out whether a revision is still in effect")
+                .query::<u64>("revision", "The revision. Required.")
+                .query::<u64>("at", "The same or a later revision, in which to look for its change. Required.")
+                .returns::<RevisionEffect>(200, "What is left of it."),
+        }],
+        ..Route::DEFAULT
+    },
+    Route {
+        path: "/subclusters/{subcluster}/undo",
+        operations: &[Operation {
+            method: Get,
+            action: |url| Action::ReadFiles(url.subcluster()),
+            handler: RouteHandler::Boxed(|call| Box::pin(commits::undo_target(call))),
+            #[cfg(test)]
+            openapi: |entry| entry.named("findUndo", "Find the changes to undo by default")
+                .description("These are the stopped changes, or else the newest one. The request fails if that is in doubt.")
+                .query::<String>("id", "Instead, find the committed change that had this name as a proposal.")
+                .returns::<Option<UndoTarget>>(200, "How to name the changes in a commit request; null for an unknown ID."),
+        }],
+        ..Route::DEFAULT
+    },
+    Route {
+        path: "/subclusters/{subcluster}/preview",
+        operations: &[Operation {
+            method: Post,
+            action: |_| Action::Commit,
+            handler: RouteHandler::Boxed(|call| Box::pin(commits::preview(call))),
+            #[cfg(test)]
+            openapi: |entry| entry.named("previewPush", "Show what a push would do")
+                .description("This is for eccfg, which sends git packs. Other programs send a commit request with `dry_run`.")
+                .binary_body(ecconfigd_git::protocol::JOINT_PUSH_TYPE)
+                .returns::<CommitResponse>(200, "What would happen."),
         }],
         ..Route::DEFAULT
     },
@@ -447,7 +472,7 @@ static AUTHENTICATED: &[Route] = &[
             action: |_| Action::Commit,
             handler: RouteHandler::Boxed(|call| Box::pin(commits::post(call))),
             #[cfg(test)]
-            openapi: |entry| entry.named("commit", "Commit file changes, an undo or a cherry-pick")
+            openapi: |entry| entry.named("commit", "Commit file changes, an undo, a cherry-pick or a copy")
                 .description(
                     "The change is authorized, validated and rolled out like a push, and becomes a proposal if it needs \
                      approval. The request fails with `stale` if `expected_revision` is not the newest revision. Repeating a \
@@ -485,7 +510,7 @@ static AUTHENTICATED: &[Route] = &[
         operations: &[Operation {
             method: Get,
             action: |_| Action::ReadStatus,
-            handler: RouteHandler::Boxed(|call| Box::pin(proposals::list(call, approval::list))),
+            handler: RouteHandler::Boxed(|call| Box::pin(proposals::list(call))),
             #[cfg(test)]
             openapi: |entry| entry.named("listProposals", "List the proposals")
                 .returns::<Vec<ProposalStatus>>(200, "The open proposals, without patches."),
@@ -518,19 +543,6 @@ static AUTHENTICATED: &[Route] = &[
             openapi: |entry| entry.named("rejectProposal", "Reject or cancel a change")
                 .query::<String>("reason", "Why, in at most 200 characters. It is shown, audited and notified.")
                 .returns::<Done>(200, "The proposal is rejected."),
-        }],
-        ..Route::DEFAULT
-    },
-    Route {
-        path: "/subclusters/{subcluster}/scheduled",
-        operations: &[Operation {
-            method: Get,
-            // The reason for a cancellation can quote files.
-            action: |url| Action::ReadFiles(url.subcluster()),
-            handler: RouteHandler::Boxed(|call| Box::pin(proposals::list(call, scheduled::list))),
-            #[cfg(test)]
-            openapi: |entry| entry.named("listScheduled", "List the scheduled changes")
-                .returns::<Vec<ProposalStatus>>(200, "The changes, without patches."),
         }],
         ..Route::DEFAULT
     },

@@ -87,6 +87,7 @@ fn store_orphan(
             author: String::new(),
             credential: Credential::Host,
             options: ChangeOptions::default(),
+            name: None,
             status,
         },
         account: None,

@@ -91,7 +91,7 @@ pub(crate) fn apply_transitions(
                 let record = record.filter(|record| record.version == *version).cloned();
                 let record = record.ok_or_else(|| stale(subcluster, name))?;
                 if *step == TransitionStep::Commit {
-                    committed = Some(record.change.clone());
+                    committed = Some(Change { name: Some(name.clone()), ..record.change.clone() });
                 }
                 apply_step(state, record, step, time)?
             }
@@ -127,6 +127,7 @@ fn apply_push(
             author: sender.who.clone(),
             credential: sender.credential.clone(),
             options: push.options.clone(),
+            name: None,
             status: ChangeStatus::Waiting,
         },
         account: Some(account.clone()),

@@ -138,7 +138,7 @@ class Operator:
         way = self.rng.choice(["revert", "revert", "rollback", "fix", "retry"])
         if way == "revert":
             revision = self.author.get(self.path)["revision"]
-            body = {"expected_revision": revision, "message": "Revert the stopped changes", "undo": {"stop": stop["change"]}}
+            body = {"expected_revision": revision, "message": "Undo the stopped changes", "undo": {"stop": stop["change"]}}
             self._api(self._begin("undo"), "POST", f"{self.path}/commits", body)
         elif way == "rollback":
             with self.author.checkout() as (_, eccfg):
@@ -165,7 +165,7 @@ class Operator:
         change = need(self.rng.choice([self.author.with_eccfg, self.author.joint, self.author.secret])())
         self.rng.choice([self._meanwhile, self._await_rollout])()
         with self.author.checkout() as (_, eccfg):
-            eccfg(self._begin("undo"), "revert-revision", "--yes", change.response["revision"])
+            eccfg(self._begin("undo"), "undo", "--yes", change.response["revision"])
 
     def _hold(self):
         name = self.rng.choice(self.nodes).name
@@ -210,7 +210,8 @@ class Operator:
         change = need(way(at=_soon(), **urgency))
         self._meanwhile()
         if self.rng.random() < 0.3:
-            self._eccfg(self._begin("cancel", change.proposal), "changes", "cancel", change.proposal)
+            # `undo` would also succeed once the change is committed, and commit its reverse.
+            self._eccfg(self._begin("cancel", change.proposal), "reject", change.proposal)
 
     def _revoke_token(self):
         body = {"name": f"job{next(self.site.numbers)}", "subclusters": [self.subcluster]}

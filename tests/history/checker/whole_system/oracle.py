@@ -101,7 +101,7 @@ class Oracle:
             for number in range(2, len(history) + 1):
                 subject = history[number].subject
                 difference = history[number].markers ^ history[number - 1].markers
-                is_undo = subject.startswith(("Revert", "Roll back", "Remove the bad"))
+                is_undo = subject.startswith(("Undo", "Roll back", "Remove the bad"))
                 if not is_undo and any(subject != f"Change {marker.number}" for marker in difference):
                     yield f"revision {number} of {repository} ({subject}) changes {set(difference)}"
 

@@ -35,10 +35,10 @@ pub struct SubmitOptions {
     /// Commit message [default: a summary of the change].
     #[arg(short, long, value_name = "TEXT", allow_hyphen_values = true)]
     pub message: Option<String>,
-    /// Do not prompt for confirmation. This never retries a stop.
+    /// Do not prompt for confirmation, not even of risks.
     #[arg(short, long)]
     pub yes: bool,
-    /// Show what would change and what else would go out, without changing anything.
+    /// Show what would change, what it would wait for and what else would go out, without changing anything.
     #[arg(short = 'n', long, conflicts_with = "wait")]
     pub dry_run: bool,
     /// Schedule the change for this time instead of deploying it now: 02:00 (the next one, in your time zone),
@@ -125,9 +125,6 @@ pub struct RollbackOptions {
     /// Act on `global` instead of this node's subcluster.
     #[arg(long)]
     pub global: bool,
-    /// Undo only REVISION itself, like `eccfg revert-revision`.
-    #[arg(long)]
-    pub only: bool,
     #[command(flatten)]
     pub submit: SubmitOptions,
     /// Revision to return to: a number, a commit ID, or a time such as 'tuesday 14:00'. A day means its start.
@@ -135,34 +132,34 @@ pub struct RollbackOptions {
 }
 
 #[derive(Debug, Args)]
-pub struct RevertRevisionOptions {
+pub struct UndoOptions {
     /// Act on `global` instead of this node's subcluster.
     #[arg(long)]
     pub global: bool,
-    /// Undo all changes that this stop holds back. `eccfg rollout` shows the ID.
-    #[arg(long, value_name = "ID", conflicts_with_all = ["revision", "manual"])]
-    pub stop: Option<String>,
-    /// If later revisions changed the same lines, leave conflict markers in the working copy and commit nothing.
-    #[arg(long, conflicts_with_all = ["at", "dry_run"])]
-    pub manual: bool,
     #[command(flatten)]
     pub submit: SubmitOptions,
-    /// Revision to undo: a number, a commit ID, or a day on which only one was committed.
-    #[arg(required_unless_present = "stop")]
-    pub revision: Option<String>,
+    /// Change to undo: an ID from `eccfg changes`, or a revision from `eccfg log` [default: the stopped changes, or else
+    /// the newest one].
+    pub change: Option<String>,
+}
+
+#[derive(Debug, Args)]
+pub struct FreezeOptions {
+    /// Why, for the status and the history.
+    #[arg(value_parser = reason, required_unless_present = "message")]
+    pub reason: Option<String>,
+    #[command(flatten)]
+    pub submit: SubmitOptions,
 }
 
 #[derive(Debug, Args)]
 pub struct CherryPickOptions {
-    /// If there are conflicts, leave conflict markers in the working copy and commit nothing.
-    #[arg(long, conflicts_with_all = ["at", "dry_run"])]
-    pub manual: bool,
     // Another spelling: `12 --from staging`.
     #[arg(long, hide = true, value_name = "SUBCLUSTER")]
     pub from: Option<String>,
     #[command(flatten)]
     pub submit: SubmitOptions,
-    /// Revision to apply, such as staging:12. The name of a subcluster alone lists its latest revisions.
+    /// Revision to apply, such as staging:12.
     #[arg(value_name = "SUBCLUSTER:REVISION")]
     pub revision: String,
     /// Apply only the changes to these files and directories, named from the top of the working copy.
@@ -230,11 +227,11 @@ pub enum AcceptedSide {
 #[derive(Debug, Args)]
 pub struct RestoreOptions {
     /// Revision to restore from [default: the checked-out revision, or for a deleted file the last revision that
-    /// contains it].
+    /// contains it]. Without FILE, the ID of a proposal or a scheduled change, even if it was rejected or cancelled.
     #[arg(short, long, short_alias = 's', alias = "source", value_name = "REVISION")]
     pub revision: Option<String>,
     /// Files and directories to restore.
-    #[arg(required = true, value_name = "FILE")]
+    #[arg(required_unless_present = "revision", value_name = "FILE")]
     pub files: Vec<PathBuf>,
 }
 

@@ -58,9 +58,9 @@ pub struct CheckOptions {
     pub files: Vec<PathBuf>,
 }
 
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub struct InspectionOptions {
-    /// Node to evaluate [default: this node; in a git clone, all nodes].
+    /// Node to evaluate, with the release that it has loaded unless you have edits [default: this node; in a git clone, all nodes].
     #[arg(long, value_name = "NODE")]
     pub node: Option<String>,
     /// Revision to evaluate, or a time such as 'tuesday 14:00' [default: the working copy].

@@ -24,8 +24,8 @@ pub use self::access::{AccessCommand, ExplainOptions};
 pub use self::account::{AccountCommand, NewAccountOptions, PasswordOptions, RevocationOptions};
 pub use self::change::{
     AcceptedSide, AddOptions, CherryPickOptions, CommitOptions, CommitWaitOptions,
-    CopyDirectoryOptions, DeployOptions, PutOptions, ResolveOptions, RestoreOptions,
-    RevertRevisionOptions, RollbackOptions, SubmitOptions,
+    CopyDirectoryOptions, DeployOptions, FreezeOptions, PutOptions, ResolveOptions, RestoreOptions,
+    RollbackOptions, SubmitOptions, UndoOptions,
 };
 pub use self::grep::GrepOptions;
 pub use self::inspect::{
@@ -234,12 +234,12 @@ pub enum EccfgCommand {
     },
     /// Show or control rollouts.
     ///
-    /// To configure waves, a freeze or maintenance windows, see `eccfg help settings`.
+    /// To configure waves or maintenance windows, see `eccfg help settings`.
     #[command(after_help = examples(&["eccfg rollout", "eccfg rollout pause --subcluster west"]))]
     Rollout(RolloutOptions),
     /// Commit local changes and deploy them to the other nodes.
     ///
-    /// The changes are validated first. This node loads them like any other node.
+    /// The changes are validated first. On a terminal, a risk or a private key in clear text needs confirmation. This node loads them like any other node.
     #[command(after_help = examples(&[
         "eccfg commit -m 'Listen on the new address'",
         "eccfg commit --add-all -m 'Add a relay' default",
@@ -253,7 +253,7 @@ pub enum EccfgCommand {
     /// A change waits for approvals, for its scheduled time, or for a stop, a pause, a freeze or a maintenance window.
     /// The list also has the changes that are rolling out, and the blocked, rejected and cancelled ones with the
     /// reason. It covers all subclusters that you may read, or that of --subcluster.
-    #[command(after_help = examples(&["eccfg changes", "eccfg changes 3f2a91c", "eccfg changes cancel 3f2a91c"]))]
+    #[command(after_help = examples(&["eccfg changes", "eccfg changes 3f2a91c"]))]
     Changes(ChangesOptions),
     /// Like `eccfg changes`, for the changes that need approval.
     #[command(hide = true, after_help = examples(&["eccfg changes"]))]
@@ -296,6 +296,7 @@ pub enum EccfgCommand {
     #[command(after_help = examples(&[
         "eccfg restore default/old.conf",
         "eccfg restore -r 41 default/ecelerity.conf",
+        "eccfg restore -r 3f2a91c",
     ]))]
     Restore(RestoreOptions),
     /// Move or rename a file or directory, keeping its history.
@@ -335,7 +336,8 @@ pub enum EccfgCommand {
     Resolve(ResolveOptions),
     /// List local changes.
     ///
-    /// The status letters are M (modified), A (added), D (deleted), ? (untracked), ! (missing) and C (conflicted).
+    /// The status letters are M (modified), A (added), D (deleted), ? (untracked), ! (missing) and C (conflicted). On a node, also warns
+    /// if the node has failed, is held or is behind.
     #[command(after_help = examples(&["eccfg status", "eccfg status --ignored default"]))]
     Status {
         // Accepted for git users and ignored: the output is always short.
@@ -425,25 +427,42 @@ pub enum EccfgCommand {
         /// File to print.
         file: PathBuf,
     },
-    /// Roll all nodes back to an earlier revision.
+    /// Undo a change, whatever its state.
     ///
-    /// Undoes all later changes, including their halves in global. If other files change, global/ecconfigd.conf stays.
-    /// Shows the result, asks for confirmation, and commits it as a new revision. With --yes, fails if it would undo a
-    /// revision that this node has not pulled, unless `eccfg rollout` shows it. To undo one change and keep the later
-    /// ones, use `eccfg revert-revision`. A rollback is urgent, so it skips waves, freezes and maintenance
-    /// windows.
-    #[command(after_help = examples(&["eccfg rollback 46", "eccfg rollback --now 41", "eccfg rollback --global --yes 12"]))]
-    Rollback(RollbackOptions),
-    /// Undo one change on all nodes, keeping the later ones.
+    /// Shows the effect first, and asks for confirmation. A proposal or a scheduled change is cancelled. Any other is
+    /// undone by a new revision, in the subcluster and in global, and the later changes stay. That ends its stop or its
+    /// rollout.
     ///
-    /// The change is everything that was committed together with REVISION, in the subcluster and in global. Shows the
-    /// result, asks for confirmation, commits it as a new revision, and pulls it.
-    #[command(after_help = examples(&[
-        "eccfg revert-revision 47",
-        "eccfg revert-revision HEAD",
-        "eccfg revert-revision --stop 3f2a91c",
+    /// The undo goes to all nodes at once if the change is the newest one, or has not reached all nodes. Otherwise, or if
+    /// it returns to a change that was stopped, it follows the waves unless you add --now. To discard uncommitted edits,
+    /// use `eccfg revert`.
+    #[command(alias = "revert-revision", after_help = examples(&[
+        "eccfg undo",
+        "eccfg undo 47",
+        "eccfg undo --global 12",
+        "eccfg undo 3f2a91c",
     ]))]
-    RevertRevision(RevertRevisionOptions),
+    Undo(UndoOptions),
+    /// Undo all changes after a revision.
+    ///
+    /// REVISION is the last good one, and stays. To undo a bad revision, use `eccfg undo`. The halves that the changes
+    /// have in global are undone too. If other files change, global/ecconfigd.conf stays. Shows the result, asks for
+    /// confirmation, and commits it as a new revision. A rollback is urgent, so it skips waves, freezes and
+    /// maintenance windows, unless it returns to a change that was stopped.
+    #[command(after_help = examples(&["eccfg rollback 46", "eccfg rollback 'tuesday 14:00'", "eccfg rollback --global --yes 12"]))]
+    Rollback(RollbackOptions),
+    /// Hold back new changes from all nodes.
+    ///
+    /// Commits the setting `freeze`, for all subclusters or for that of --subcluster. Commits are still accepted, and
+    /// wait. Urgent changes still go out, and a rollout that has started continues. To stop that, use
+    /// `eccfg rollout abort`.
+    #[command(after_help = examples(&["eccfg freeze 'Holiday mailings'", "eccfg freeze --subcluster west 'Ticket 4711'"]))]
+    Freeze(FreezeOptions),
+    /// End a freeze, and roll out the changes that have waited.
+    ///
+    /// Commits the setting `freeze`, for all subclusters or for that of --subcluster.
+    #[command(after_help = examples(&["eccfg unfreeze", "eccfg unfreeze --at 'monday 08:00'"]))]
+    Unfreeze(SubmitOptions),
     /// Promote one revision from another subcluster.
     ///
     /// Merges the change that has this revision into this subcluster, or into the one that --subcluster names. Shows the
@@ -540,8 +559,14 @@ impl EccfgCommand {
     pub fn submit_options(&self) -> Option<&SubmitOptions> {
         match self {
             Self::Commit(CommitOptions { submit, .. })
+            | Self::Changes(ChangesOptions {
+                command: Some(ChangesCommand::Cancel(UndoOptions { submit, .. })),
+                ..
+            })
             | Self::Rollback(RollbackOptions { submit, .. })
-            | Self::RevertRevision(RevertRevisionOptions { submit, .. })
+            | Self::Undo(UndoOptions { submit, .. })
+            | Self::Freeze(FreezeOptions { submit, .. })
+            | Self::Unfreeze(submit)
             | Self::CherryPick(CherryPickOptions { submit, .. })
             | Self::Clone(CopyDirectoryOptions { submit, .. })
             | Self::Overlay(CopyDirectoryOptions { submit, .. })

@@ -3,7 +3,7 @@
 use clap::{Args, Subcommand};
 use ecconfigd_base::help::examples;
 
-use super::{CommitWaitOptions, DeployOptions, OutputFormat};
+use super::{CommitWaitOptions, DeployOptions, OutputFormat, UndoOptions};
 
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true)]
@@ -25,34 +25,10 @@ pub struct ChangeListOptions {
 
 #[derive(Debug, Subcommand)]
 pub enum ChangesCommand {
-    /// List the saved copies of this node's proposals.
-    ///
-    /// A copy is kept after a rejection, and removed once this node has pulled the approved change.
-    #[command(after_help = examples(&["eccfg changes saved"]))]
-    Saved,
-    /// Restore a saved proposal as local changes.
-    ///
-    /// The changes are merged with newer revisions and with other local changes. If they conflict, nothing is changed.
-    /// The proposal on the server is not affected.
-    #[command(after_help = examples(&["eccfg changes restore 3f2a91c"]))]
-    Restore {
-        /// Write conflicts into the files, to be resolved in an editor.
-        #[arg(long)]
-        manual: bool,
-        /// Name of the proposal.
-        name: String,
-    },
-    /// Cancel a scheduled change.
-    ///
-    /// Any administrator may cancel any change. It stays in the list for 30 days.
-    #[command(after_help = examples(&["eccfg changes cancel 3f2a91c"]))]
-    Cancel {
-        /// Change to cancel, as NAME or SUBCLUSTER/NAME.
-        name: String,
-        /// Why, for its author and the audit log.
-        #[arg(short = 'm', long, alias = "message", value_name = "TEXT")]
-        reason: Option<String>,
-    },
+    /// Another spelling of `eccfg undo`, which asks for confirmation only on a terminal.
+    #[command(hide = true, after_help = examples(&["eccfg changes cancel 3f2a91c"]))]
+    #[command(mut_arg("change", |change| change.required(true)), mut_arg("message", |message| message.alias("reason")))]
+    Cancel(UndoOptions),
     /// Another spelling of `eccfg changes [ID]`.
     #[command(hide = true, alias = "show", after_help = examples(&["eccfg changes list"]))]
     List(ChangeListOptions),

@@ -55,8 +55,8 @@ const ALIASES: [(&[&str], &[&str]); 29] = [
 
 const ADVICE: [Advice; 9] = [
     Advice {
-        words: &["settings", "config", "freeze", "unfreeze"],
-        note: Some("waves, freezes, approvals and notifications are set in global/ecconfigd.conf"),
+        words: &["settings", "config"],
+        note: Some("waves, windows, approvals and notifications are set in global/ecconfigd.conf"),
         hints: &["to see how, run `eccfg help settings`"],
     },
     Advice {
@@ -78,7 +78,7 @@ const ADVICE: [Advice; 9] = [
         note: None,
         hints: &[
             "to merge the latest revision with local changes, run `eccfg pull`",
-            "to undo a revision, run `eccfg revert-revision REVISION`",
+            "to undo a revision, run `eccfg undo REVISION`",
         ],
     },
     Advice {
@@ -88,11 +88,11 @@ const ADVICE: [Advice; 9] = [
                   commit`"],
     },
     Advice {
-        words: &["undo", "reset"],
+        words: &["reset"],
         note: None,
         hints: &[
             "to discard local changes, run `eccfg revert FILE`",
-            "to undo a revision, run `eccfg revert-revision REVISION`",
+            "to undo a revision, run `eccfg undo REVISION`",
         ],
     },
     Advice {

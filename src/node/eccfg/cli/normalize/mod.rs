@@ -18,7 +18,7 @@ use crate::Error;
 /// The error for `eccfg revert -r REVISION`.
 fn revert_with_revision() -> Message {
     Message::new("revert discards local changes and does not take a revision")
-        .hint("to undo a revision, run `eccfg revert-revision REVISION`")
+        .hint("to undo a revision, run `eccfg undo REVISION`")
         .hint("to restore an earlier version of a file, run `eccfg restore -r REVISION FILE`")
 }
 

@@ -1,28 +1,27 @@
 //! `eccfg commit`: commits the local changes.
 
 use ecconfigd_agent::{
-    TreeCheck, UpdateMode, is_node_working_copy, is_reload_enabled, pull, reload_command,
-    report_status, secrets,
+    TreeCheck, UpdateMode, expire_scan, is_node_working_copy, is_reload_enabled, pull,
+    reload_command, report_status, secrets,
 };
-use ecconfigd_base::message::Message;
-use ecconfigd_base::print::{printable, printable_list, printable_truncated_list};
+use ecconfigd_base::message::{Message, ToMessage};
+use ecconfigd_base::print::{self, printable, printable_list, printable_truncated_list};
 use ecconfigd_worktree::{
     Checkout, FileEdits, FileStatus, LocalChange, SecretCache, TreeFiles, TreeValidator,
     WorkingCopy, WorkingCopyLock, blocking_file, with_edits,
 };
 use git2::Oid;
 
-use super::replace_stopped;
 use crate::Error;
 use crate::cli::args::CommitOptions;
 use crate::cli::paths::{is_within, resolve};
 use crate::cli::selection::{select, selected_changes};
+use crate::commands::rollout::{request_status, undo_command};
 use crate::commands::secret::ensure_no_edited_plaintext;
 use crate::commit::draft::{ChangeRecipe, DraftChange};
 use crate::commit::follow_up::EarlierChange;
 use crate::commit::message::message_or_prompt;
 use crate::commit::next_step::ServerMessages;
-use crate::commit::review::{DraftValidation, ReviewRequest, validate_and_print};
 use crate::commit::submission::CommitSubmission;
 use crate::commit::{NewRevisions, PushOutcome, PushedCommit, Submitter, finish, revisions_of};
 use crate::host::CommandHost;
@@ -47,17 +46,13 @@ pub fn run(
         return finish(session, &options.submit.wait, &NewRevisions::default());
     }
 
-    let shown_diagnostics = validate_changes(session, options, &working_copy, &changes)?;
+    validate_changes(session, options, &working_copy, &changes)?;
     let heads = working_copy.heads()?;
     let edits = store_edits(&working_copy, &changes)?;
-    let mut lock = Some(lock);
-    let message = choose_message(session, options, &working_copy, &changes, &mut lock)?;
-
     let first = edits.first().map_or(working_copy.own_checkout(), |local| local.checkout);
     let remote = session.connect(&working_copy, first, LoginAs::Caller)?;
     let mut submitter = Submitter::new(session, &options.submit, remote, lock, submission);
     submitter.proposes = options.propose;
-    submitter.messages.shown_diagnostics = shown_diagnostics;
     let earlier = match &options.after {
         Some(name) => {
             let named = named_paths(options, &working_copy)?;
@@ -78,30 +73,22 @@ pub fn run(
         }
     };
     let checkouts = edits.iter().map(|local| local.checkout).collect();
-    let recipe = ChangeRecipe { checkouts, undo: None, edit: &edit };
+    let recipe = ChangeRecipe { checkouts, edit: &edit };
 
-    let stopped = replace_stopped::find(&mut submitter, &working_copy);
-    if earlier.is_none()
-        && let Some(undo) = &stopped
-        && let Some(proposal) =
-            replace_stopped::offer_revert(&mut submitter, &working_copy, &recipe, undo)?
-    {
-        return Ok(Completion::Proposed(proposal));
-    }
     let draft = match &earlier {
         Some(earlier) => {
             let checkouts = working_copy.checkouts.iter().collect();
             earlier.draft(&mut submitter, ChangeRecipe { checkouts, ..recipe })?
         }
-        None => replace_stopped::draft(&mut submitter, &working_copy, recipe)?,
+        None => submitter
+            .draft(recipe)
+            .map_err(|error| with_stop_hint(&mut submitter, &working_copy, error))?,
     };
 
-    // `validate_changes` has already validated the edits.
-    let validation = DraftValidation::Skip;
-    let review = ReviewRequest { working_copy: &working_copy, question: None, validation };
-    if !submitter.review(&draft, &review)? {
+    if !submitter.review_draft(&draft, None)? {
         return Ok(Completion::Done);
     }
+    let message = choose_message(&mut submitter, options, &working_copy, &changes)?;
     // A prompt releases the lock, so a pull may have replaced the files that the edits are based on.
     submitter.lock()?;
     let current = session.working_copy()?;
@@ -109,7 +96,17 @@ pub fn run(
     print_changes(session, &working_copy, &changes, &draft);
     let pushed = match submitter.push(draft, &message)? {
         PushOutcome::Committed(pushed) => pushed,
-        PushOutcome::Proposed(proposal) => return Ok(Completion::Proposed(proposal)),
+        PushOutcome::Proposed(proposal) => {
+            // The server has the proposal, so a failure here must not hide that.
+            if let Err(error) = reset_proposed(&mut submitter, &current, &edits, &proposal.name) {
+                session.output.error(
+                    Message::new("cannot remove the proposed changes from the working copy")
+                        .detail(error.to_cause())
+                        .hint("to list what is left of them, run `eccfg status`"),
+                );
+            }
+            return Ok(Completion::Proposed(proposal));
+        }
     };
 
     record_commits(&mut submitter, &current, &edits, &pushed)?;
@@ -123,26 +120,83 @@ pub fn run(
     conclude(session, options, &current, &pushed, messages, submission)
 }
 
-/// The message from `--message`, from a prompt, or else the default. Releases `lock` before a prompt.
+/// A pull does not help with edits that overlap stopped changes, because a node does not get those.
+fn with_stop_hint(
+    submitter: &mut Submitter<'_>,
+    working_copy: &WorkingCopy,
+    error: Error,
+) -> Error {
+    let Error::Refused(message) = error else { return error };
+    let subcluster = &working_copy.own_checkout().subcluster;
+    if let Ok(status) = request_status(&mut submitter.remote, subcluster)
+        && let Some(command) = undo_command(&status, Some(subcluster))
+    {
+        let undo = format!("to undo the stopped changes first, {command}");
+        let first_hint = message.own_hints().into_iter().next();
+        return Error::Refused(message.to_cause().hint(undo).hints(first_hint));
+    }
+    Error::Refused(message)
+}
+
+/// Takes the edits out of the working copy, now that the server has them as the proposal `name`.
+fn reset_proposed(
+    submitter: &mut Submitter<'_>,
+    working_copy: &WorkingCopy,
+    edits: &[LocalEdits<'_>],
+    name: &str,
+) -> Result<(), Error> {
+    let session = submitter.session;
+    let editor = working_copy.editor(submitter.lock()?);
+    let mut has_reset = false;
+    for checkout in &working_copy.checkouts {
+        let Some(local) = edits_of(edits, checkout) else { continue };
+        let reset = editor.reset_proposed(checkout, &local.edits)?;
+        expire_scan(working_copy);
+        for path in &reset {
+            session.output.info(format_args!("{:<15}{}", "Reverted", printable(path)));
+        }
+        has_reset |= !reset.is_empty();
+        if reset.len() < local.edits.len() {
+            // Printed even with `--quiet`, because the files are not what the user expects.
+            print::warning(
+                Message::new(format!(
+                    "some files of proposal {name} have other edits and were not reverted"
+                ))
+                .notes(only_on_node(
+                    session,
+                    "the next reload on this node loads them without approval",
+                ))
+                .hint("to review them, run `eccfg diff`"),
+            );
+        }
+    }
+    if has_reset {
+        session.output.info(format_args!("To get the edits back, run `eccfg restore -r {name}`."));
+        let reload = only_on_node(
+            session,
+            "If the mail server on this node has already loaded them, reload it.",
+        );
+        reload.iter().for_each(|line| session.output.info(line));
+    }
+    Ok(())
+}
+
+/// The message from `--message`, from a prompt, or else the default.
 fn choose_message(
-    session: &Session,
+    submitter: &mut Submitter<'_>,
     options: &CommitOptions,
     working_copy: &WorkingCopy,
     changes: &[LocalChange],
-    lock: &mut Option<WorkingCopyLock>,
 ) -> Result<String, Error> {
+    let session = submitter.session;
     let default = match &options.after {
         Some(earlier) if changes.is_empty() => format!("Undo change {earlier}"),
         _ => default_message(working_copy, changes),
     };
     let summary = summary(working_copy, changes);
     let given = options.submit.message.as_deref();
-    if given.is_none() && options.submit.dry_run {
-        return Ok(default);
-    }
     if given.is_none() && session.output.can_prompt() {
-        // Do not block updates while the user is typing.
-        *lock = None;
+        submitter.unlock();
     }
     message_or_prompt(session, given, default, &summary)
 }
@@ -190,7 +244,7 @@ fn conclude(
     finish(session, &options.submit.wait, &committed)
 }
 
-/// Validates the changes, and prints and returns the diagnostics.
+/// Finds errors before the user types a password, and without a server. Warnings come with the server's preview.
 ///
 /// # Errors
 /// [`Error::InvalidCommit`] if there are errors and `--force-invalid` was not given.
@@ -199,14 +253,21 @@ fn validate_changes(
     options: &CommitOptions,
     working_copy: &WorkingCopy,
     changes: &[LocalChange],
-) -> Result<String, Error> {
+) -> Result<(), Error> {
     let comparison = Comparison::of_changes(working_copy, changes)?;
     // Not even `--force-invalid` commits invalid settings.
     if let Some(report) = comparison.settings_errors()? {
         print_diagnostics(session, &comparison, &report);
         return Err(Error::InvalidSettings);
     }
-    validate_and_print(session, &comparison, options.submit.deploy.force_invalid.is_none())
+    if options.submit.deploy.force_invalid.is_none() {
+        let report = comparison.validate_change()?;
+        if report.has_errors() {
+            print_diagnostics(session, &comparison, &report);
+            return Err(Error::InvalidCommit);
+        }
+    }
+    Ok(())
 }
 
 fn ensure_not_updated(heads: &[Option<Oid>], working_copy: &WorkingCopy) -> Result<(), Error> {

@@ -8,7 +8,6 @@ use crate::Error;
 use crate::cli::args::CopyDirectoryOptions;
 use crate::cli::paths::{is_within, resolve};
 use crate::commit::draft::ChangeRecipe;
-use crate::commit::review::{DraftValidation, ReviewRequest};
 use crate::commit::submission::CommitSubmission;
 use crate::commit::{PushOutcome, PushedCommit, Submitter, finish};
 use crate::login::LoginAs;
@@ -57,12 +56,7 @@ pub fn run(
     let question = overwrite_question(&source, &destination, extra);
     // The original asks nothing, and scripts rely on that.
     let asks = is_replaced && !options.submit.yes && session.output.can_prompt();
-    let review = ReviewRequest {
-        working_copy: &working_copy,
-        question: asks.then_some(question.as_str()),
-        validation: DraftValidation::Enforce,
-    };
-    if !submitter.review(&draft, &review)? {
+    if !submitter.review_draft(&draft, asks.then_some(question.as_str()))? {
         return Ok(Completion::Done);
     }
 
@@ -78,9 +72,7 @@ pub fn run(
         let destination = printable(&destination);
         let global = if checkout.prefix.is_empty() { "" } else { "--global " };
         session.output.info(if is_replaced {
-            format!(
-                "Updated {destination}. To undo this, run `eccfg revert-revision {global}{revision}`."
-            )
+            format!("Updated {destination}. To undo this, run `eccfg undo {global}{revision}`.")
         } else {
             format!("Created {destination}. To get it on this node, run `eccfg pull`.")
         });

@@ -10,17 +10,14 @@ use ecconfigd_base::print::printable;
 use ecconfigd_client::{PasswordSource, RedactedFile, SaveResult};
 use ecconfigd_momentum::assumptions::RUNNING_REQUEST;
 use ecconfigd_validation::RUNNING_FILE;
-use ecconfigd_worktree::{
-    Checkout, FILE, FileVersion, LINK, TreeFiles, blocking_file, parent_directories,
-};
+use ecconfigd_worktree::{Checkout, FILE, FileVersion, LINK, TreeFiles, blocking_file};
 
 use crate::Error;
 use crate::cli::args::PutOptions;
 use crate::cli::paths::resolve;
 use crate::commit::draft::ChangeRecipe;
-use crate::commit::review::{DraftValidation, ReviewRequest};
 use crate::commit::submission::CommitSubmission;
-use crate::commit::{PushOutcome, RUNNING, Submitter, finish, print_commit};
+use crate::commit::{PushOutcome, Submitter, finish, print_commit};
 use crate::login::LoginAs;
 use crate::outcome::Completion;
 use crate::session::Session;
@@ -69,9 +66,7 @@ fn put_file(
     let mut submitter = Submitter::new(session, &options.submit, remote, lock, submission);
     let edit = |checkout: &Checkout, files: &TreeFiles| with_file(checkout, files, path, content);
     let draft = submitter.draft(ChangeRecipe::of(checkout, &edit))?;
-    let validation = DraftValidation::Enforce;
-    let review = ReviewRequest { working_copy: &working_copy, question: None, validation };
-    if !submitter.review(&draft, &review)? {
+    if !submitter.review_draft(&draft, None)? {
         return Ok(Completion::Done);
     }
     let default = format!("Put {}", printable(&tree_path));
@@ -115,38 +110,15 @@ fn put_running(
     }
 
     let content = RedactedFile::configuration(&content, &load_redactor(session.agent())?);
-    let Some(message) = &options.submit.message else {
-        let checkout = working_copy.own_checkout();
-        let mut remote = session.connect(&working_copy, checkout, login)?;
-        match remote.save_file(&checkout.subcluster, &path, &content)? {
-            SaveResult::Unchanged => session.output.info("Nothing to commit"),
-            SaveResult::Committed(commit) => {
-                print_commit(session.output, commit, &mut submission.result)
-            }
-        }
-        return Ok(Completion::Done);
-    };
-
-    // `save_file` takes no message, so this commit is created here and pushed.
-    let (lock, working_copy) = session.lock_working_copy()?;
     let checkout = working_copy.own_checkout();
-    let remote = session.connect(&working_copy, checkout, login)?;
-    let mut submitter = Submitter::new(session, &options.submit, remote, lock, submission);
-    submitter.branch = RUNNING;
-    let edit = |checkout: &Checkout, files: &TreeFiles| {
-        let mut files = files.clone();
-        // An imported history may store the running configuration in a file named after the node.
-        for directory in parent_directories(path.as_bytes()) {
-            files.remove(directory);
+    let mut remote = session.connect(&working_copy, checkout, login)?;
+    let message = options.submit.message.as_deref();
+    match remote.save_file(&checkout.subcluster, &path, &content, message)? {
+        SaveResult::Unchanged => session.output.info("Nothing to commit"),
+        SaveResult::Committed(commit) => {
+            print_commit(session.output, commit, &mut submission.result)
         }
-        with_file(checkout, &files, path.as_bytes(), content.as_bytes())
-    };
-    let draft = submitter.draft(ChangeRecipe::of(checkout, &edit))?;
-    let pushed = match submitter.push(draft, message)? {
-        PushOutcome::Committed(pushed) => pushed,
-        PushOutcome::Proposed(proposal) => return Ok(Completion::Proposed(proposal)),
-    };
-    submitter.report(&pushed);
+    }
     Ok(Completion::Done)
 }
 

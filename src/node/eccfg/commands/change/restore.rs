@@ -1,15 +1,21 @@
 //! `eccfg restore`: restores deleted files and earlier versions as local changes.
 
+use ecconfigd_agent::{expire_scan, fetch_commit, fetch_newest};
 use ecconfigd_api::output::FilesResult;
 use ecconfigd_base::message::Message;
 use ecconfigd_base::print::printable;
-use ecconfigd_worktree::{FileStatus, WorkingCopy, WorkingCopyLock};
+use ecconfigd_git::merge::revision::tree_of;
+use ecconfigd_git::merge::{MergeStrategy, MergeTrees, merge};
+use ecconfigd_worktree::{FileStatus, WorkingCopy, WorkingCopyLock, write_tree};
+use git2::Oid;
 
 use crate::Error;
 use crate::cli::args::RestoreOptions;
 use crate::cli::paths::{is_within, resolve_unambiguous, shell_quoted, versioned_path};
 use crate::cli::selection::take_revisions;
-use crate::history::{History, Revision};
+use crate::commands::proposals;
+use crate::history::{History, Revision, plain_number};
+use crate::login::LoginAs;
 use crate::output::changes::{print_file, print_reverted};
 use crate::session::Session;
 
@@ -22,10 +28,15 @@ pub fn run(
     let mut files = options.files.clone();
     let revision = options.revision.clone().or_else(|| take_revisions(&working_copy, &mut files));
     if files.is_empty() {
-        return Err(Error::usage(
-            "no file specified",
-            ["to restore a file, run `eccfg restore -r REVISION FILE`"],
-        ));
+        return match &options.revision {
+            Some(name) if plain_number(name).is_none() => {
+                restore_change(session, &lock, &working_copy, name, result)
+            }
+            _ => Err(Error::usage(
+                "no file specified",
+                ["to restore a file, run `eccfg restore -r REVISION FILE`"],
+            )),
+        };
     }
     for file in &files {
         let path = versioned_path(&working_copy, resolve_unambiguous(&working_copy, file)?)?;
@@ -35,6 +46,79 @@ pub fn run(
             restore_version(session, &lock, &working_copy, &path, revision.as_deref(), result)?;
         }
     }
+    Ok(())
+}
+
+/// Merges a proposal or a scheduled change into the files, even if it was rejected or cancelled.
+fn restore_change(
+    session: &Session,
+    lock: &WorkingCopyLock,
+    working_copy: &WorkingCopy,
+    name: &str,
+    result: &mut FilesResult,
+) -> Result<(), Error> {
+    working_copy.ensure_no_conflicts()?;
+    let mut remote = session.connect(working_copy, working_copy.own_checkout(), LoginAs::Caller)?;
+    let status = proposals::find(session, &mut remote, name)?;
+    if !working_copy.subclusters().contains(&status.subcluster.as_str()) {
+        let other = printable(status.subcluster.as_bytes());
+        let hint = format!("run `eccfg checkout {other}`, and restore it there");
+        return Err(Error::refused(format!("change {name} is for subcluster {other}"), [&hint]));
+    }
+    let newest = fetch_newest(session.agent(), &mut remote, working_copy)?;
+
+    let mut edits = Vec::new();
+    for (index, checkout) in working_copy.checkouts.iter().enumerate() {
+        let Some(commit) = status.commit_in(&checkout.subcluster).map(Oid::from) else { continue };
+        fetch_commit(session.agent(), &mut remote, checkout, commit)?;
+        let repository = &checkout.repository;
+        let current = working_copy.current_files(index)?;
+        let trees = MergeTrees {
+            base: tree_of(repository, repository.merge_base(commit, newest[index])?.into())?,
+            local: write_tree(repository, &current)?,
+            upstream: tree_of(repository, commit.into())?,
+        };
+        let merged = merge(repository, trees, MergeStrategy::Abort)?;
+        let is_untracked = |path: &&Vec<u8>| {
+            !current.contains_key(*path) && working_copy.exists(&checkout.tree_path(path))
+        };
+        let conflict = merged.conflicts.first().map(|conflict| conflict.path());
+        if let Some(path) = conflict.or(merged.files.keys().find(is_untracked).map(Vec::as_slice)) {
+            let path = checkout.tree_path(path);
+            return Err(Error::refused(
+                Message::new(format!(
+                    "change {name} conflicts with newer revisions or local changes in {}",
+                    printable(&path)
+                ))
+                .note("nothing was changed"),
+                [&format!("to see its diff, run `eccfg changes {name}`")],
+            ));
+        }
+        edits.push((index, checkout, current, merged.files));
+    }
+
+    let editor = working_copy.editor(lock);
+    for (index, checkout, current, files) in edits {
+        for path in current.keys().filter(|path| !files.contains_key(*path)) {
+            let path = checkout.tree_path(path);
+            editor.delete(std::slice::from_ref(&path))?;
+            print_file(session.output, FileStatus::Deleted, &path, result);
+        }
+        for (path, version) in files.iter().filter(|(path, new)| current.get(*path) != Some(new)) {
+            editor.write_version(index, path, *version)?;
+            let status =
+                if current.contains_key(path) { FileStatus::Modified } else { FileStatus::Added };
+            print_file(session.output, status, &checkout.tree_path(path), result);
+        }
+    }
+    expire_scan(working_copy);
+    session.output.info(if result.files.is_empty() {
+        "Nothing to restore: the working copy already has these changes".to_owned()
+    } else {
+        format!(
+            "Restored change {name} as local changes. To submit them again, run `eccfg commit`."
+        )
+    });
     Ok(())
 }
 

@@ -62,7 +62,7 @@ pub fn run(session: &Session, files: &[PathBuf], result: &mut FilesResult) -> Re
     Ok(())
 }
 
-/// `git revert` takes a revision, so point a user who passes one to `eccfg revert-revision`.
+/// `git revert` takes a revision, so point a user who passes one to `eccfg undo`.
 fn with_revision_hint(error: Error, files: &[PathBuf]) -> Error {
     let mut names = files.iter().filter_map(|file| file.to_str());
     match (error, names.find(|name| is_revision(name))) {

@@ -11,10 +11,11 @@ use super::eval::explained;
 use crate::Error;
 use crate::cli::args::DiffOptions;
 use crate::cli::selection::{SubclusterPair, is_known_path};
-use crate::connection::best_effort::{try_node_names, try_other_subcluster_of};
+use crate::connection::best_effort::{try_node_names, try_nodes, try_other_subcluster_of};
+use crate::history::History;
 use crate::output::printer::Printer;
 use crate::session::Session;
-use crate::validate::nodes::reported_and_own;
+use crate::validate::nodes::{loaded_release, reported_and_own};
 use crate::validate::{Comparison, GitClone};
 
 /// The first two arguments, if they can name nodes. A top-level directory can, but no other path.
@@ -93,11 +94,29 @@ pub fn try_in_working_copy(
     for checkout in &working_copy.checkouts {
         checkout.keep_new_objects_in_memory()?;
     }
-    let files = Comparison::of_changes(&working_copy, &working_copy.changes()?)?;
+    let changes = working_copy.changes()?;
+    let rows = try_nodes(session, &working_copy, &working_copy.own_checkout().subcluster)
+        .unwrap_or_default();
+    let [one, other] = pair.sides.map(|(name, _)| {
+        loaded_release(rows.iter().find(|row| row.node.eq_ignore_ascii_case(name))?)
+    });
+    // No one set of files can show that difference. With local changes, though, the user wants to see their effect.
+    if changes.is_empty() && one.zip(other).is_some_and(|(one, other)| one != other) {
+        return Ok(false);
+    }
+    let files = Comparison::of_changes(&working_copy, &changes)?;
     let known = reported_and_own(session, &working_copy)?;
-    let Some(nodes) = ComparedNodes::find(pair, &files, &known, &working_copy.paths.tree)? else {
+    let Some(mut nodes) = ComparedNodes::find(pair, &files, &known, &working_copy.paths.tree)?
+    else {
         return Ok(false);
     };
+    let mut local = [0; 2];
+    for (number, checkout) in local.iter_mut().zip(&working_copy.checkouts) {
+        *number = History::of(&working_copy, checkout)?.checked_out()?.number as u64;
+    }
+    if !changes.is_empty() || [one, other] != [Some(local); 2] {
+        nodes.source += ", which are not what these nodes have loaded";
+    }
     nodes.print(session, options, pair, printer)?;
     Ok(true)
 }

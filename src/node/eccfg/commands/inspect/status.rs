@@ -2,14 +2,19 @@
 
 use std::path::PathBuf;
 
+use ecconfigd_agent::{configured_name, is_node_working_copy};
 use ecconfigd_api::output::StatusEntry;
+use ecconfigd_base::message::Message;
 use ecconfigd_base::print::printable;
+use ecconfigd_client::sanitize;
 use ecconfigd_worktree::{LocalChange, WorkingCopy};
 use serde::Serialize;
 
 use crate::Error;
 use crate::cli::selection::{select, selected_changes};
 use crate::commands::secret::ensure_no_edited_plaintext;
+use crate::connection::best_effort::try_nodes;
+use crate::history::History;
 use crate::output::Output;
 use crate::output::printer::CommandReport;
 use crate::session::Session;
@@ -26,9 +31,59 @@ pub fn run(
         let heads = working_copy.heads()?;
         let changes = scan(&working_copy, with_ignored, files);
         if working_copy.is_current() && working_copy.heads()? == heads {
-            return Ok(StatusReport { working_copy, changes: changes? });
+            let changes = changes?;
+            if let Some(problem) = node_problem(session, &working_copy)? {
+                session.output.warn(problem);
+            }
+            return Ok(StatusReport { working_copy, changes });
         }
     }
+}
+
+/// On a node, what keeps it from running its assignment. An empty list of changes would suggest that all is well.
+fn node_problem(session: &Session, working_copy: &WorkingCopy) -> Result<Option<Message>, Error> {
+    if session.output.is_quiet || !is_node_working_copy(session.agent(), working_copy)? {
+        return Ok(None);
+    }
+    let name = configured_name(session.agent())?;
+    let Some(rows) = try_nodes(session, working_copy, &working_copy.own_checkout().subcluster)
+    else {
+        return Ok(Some(
+            "cannot ask a server whether this node has failed, is held or is behind".into(),
+        ));
+    };
+    let Some(row) = rows.iter().find(|row| row.node.eq_ignore_ascii_case(&name)) else {
+        return Ok(None);
+    };
+    let details = format!("for details, run `eccfg nodes {name}`");
+    if row.state.is_failure() {
+        let message = Message::new(format!("this node's status is {}", row.state.word()));
+        let error = row.error.as_deref().or(row.state.mail_server_problem(row.running));
+        return Ok(Some(
+            message.quote(error.map(|error| sanitize(error.as_bytes()))).hint(details),
+        ));
+    }
+    if let Some(hold) = &row.hold {
+        let message =
+            Message::new(format!("this node is held {}", sanitize(hold.to_string().as_bytes())));
+        return Ok(Some(
+            message.hint(format!("to let it load changes again, run `eccfg nodes unhold {name}`")),
+        ));
+    }
+    // The files may be newer than the last report.
+    for checkout in &working_copy.checkouts {
+        let own = History::of(working_copy, checkout)?.checked_out()?.number as u64;
+        if let Some(assigned) =
+            row.half(&checkout.subcluster).assigned.filter(|assigned| *assigned > own)
+        {
+            let text = format!(
+                "this node is behind: it has revision {own} of {}, and should run {assigned}",
+                checkout.subcluster
+            );
+            return Ok(Some(Message::new(text).hint("to update it, run `eccfg pull`")));
+        }
+    }
+    Ok(None)
 }
 
 fn scan(

@@ -4,20 +4,20 @@ use std::collections::BTreeSet;
 use std::os::unix::ffi::OsStrExt;
 
 use ecconfigd_api::output::{AffectedFile, FilesDiff, SubclustersDiff};
+use ecconfigd_api::{SecretComparison, SecretComparisonRequest};
 use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::print::{self, printable, printable_truncated_list};
+use ecconfigd_base::secret_path;
 use ecconfigd_client as client;
-use ecconfigd_client::{Remote, SubclusterHead};
+use ecconfigd_client::{Remote, SubclusterHead, percent_encode};
 use ecconfigd_evaluate::NodeProfile;
+use ecconfigd_git::merge::revision::secret_name;
 use ecconfigd_momentum::is_same_node;
 use ecconfigd_validation::profile_of;
 use ecconfigd_worktree::{GLOBAL, TreeFiles};
 use serde::Serialize;
 
-use super::{
-    FetchedRevision, FileChanges, ScratchRepository, common_secrets, ensure_same_kind,
-    keep_secrets, repository_path, same_secrets,
-};
+use super::{FetchedRevision, ScratchRepository, ensure_same_kind, repository_path};
 use crate::Error;
 use crate::cli::args::DiffOptions;
 use crate::cli::paths::is_within;
@@ -28,9 +28,10 @@ use crate::commands::inspect::node_diff::{ComparedNodes, ensure_only_names_selec
 use crate::login::LoginAs;
 use crate::output::Output;
 use crate::output::color::PaintedText;
+use crate::output::patch::changed_files;
 use crate::output::printer::{CommandReport, Printer};
 use crate::session::Session;
-use crate::validate::nodes::profiles;
+use crate::validate::nodes::{loaded_release, profiles};
 use crate::validate::{Comparison, Part};
 
 const MAX_LISTED: usize = 10;
@@ -43,7 +44,7 @@ pub fn subclusters<'a>(session: &Session, options: &'a DiffOptions) -> Option<Su
         .then_some(pair)
 }
 
-/// Compares two nodes with the files on the server.
+/// Compares two nodes with the files on the server: those that each runs, unless the command line names revisions.
 fn compare_nodes(
     session: &Session,
     options: &DiffOptions,
@@ -64,12 +65,16 @@ fn compare_nodes(
         })?;
         let row =
             rows.iter().find(|row| row.node == profile.name).expect("each profile is from a row");
-        Ok((profile, scratch.fetch(session, remote, heads, &row.subcluster, revision)?))
+        let loaded = loaded_release(row).filter(|_| !pair.has_revision);
+        let [own, global] = loaded.map_or([revision.to_owned(), "HEAD".to_owned()], |release| {
+            release.map(|number| number.to_string())
+        });
+        let own = scratch.fetch(session, remote, heads, &row.subcluster, &own)?;
+        Ok((profile, own, scratch.fetch(session, remote, heads, GLOBAL, &global)?))
     };
     let [(from_name, from_revision), (to_name, to_revision)] = pair.sides;
-    let (first, from) = fetch(from_name, from_revision)?;
-    let (second, to) = fetch(to_name, to_revision)?;
-    let global = scratch.fetch(session, remote, heads, GLOBAL, "HEAD")?;
+    let (first, from, from_global) = fetch(from_name, from_revision)?;
+    let (second, to, to_global) = fetch(to_name, to_revision)?;
 
     let part = |prefix, revision: FetchedRevision<'_>| -> Result<Part<'_>, Error> {
         Ok(Part {
@@ -80,9 +85,10 @@ fn compare_nodes(
             after: scratch.files(revision)?,
         })
     };
-    let before = Comparison::new(from.subcluster, &[part("", from)?, part("global/", global)?]);
-    let after = Comparison::new(to.subcluster, &[part("", to)?, part("global/", global)?]);
-    let mut revisions = Vec::from([from, to, global].map(|side| side.to_string()));
+    let before =
+        Comparison::new(from.subcluster, &[part("", from)?, part("global/", from_global)?]);
+    let after = Comparison::new(to.subcluster, &[part("", to)?, part("global/", to_global)?]);
+    let mut revisions = Vec::from([from, to, from_global, to_global].map(|side| side.to_string()));
     revisions.dedup();
     let nodes = ComparedNodes {
         profiles: [first, second],
@@ -151,10 +157,12 @@ pub fn run(
         return printer.report(session.output, diff);
     }
 
-    let changes = FileChanges { checkout: &scratch.checkout, before: &before, after: &after };
-    let patch = changes.patch(patch_format(options))?;
+    let old = mask_secrets(&scratch, &before, &after, "old")?;
+    let new = mask_secrets(&scratch, &after, &before, "new")?;
+    let patch = patch_format(options).between_files(&scratch.checkout, &old, &new)?;
+    let files = changed_files("", &before, &after);
     printer.start_paging()?;
-    printer.report(session.output, SubclustersReport { scope, changes, patch, uncompared_secrets })
+    printer.report(session.output, SubclustersReport { scope, files, patch, uncompared_secrets })
 }
 
 /// Whether neither name is a subcluster. Fails if only one of them is.
@@ -240,7 +248,7 @@ impl ComparedScope<'_> {
 
 struct SubclustersReport<'a> {
     scope: ComparedScope<'a>,
-    changes: FileChanges<'a>,
+    files: Vec<AffectedFile>,
     patch: PaintedText,
     uncompared_secrets: Vec<String>,
 }
@@ -248,12 +256,10 @@ struct SubclustersReport<'a> {
 impl CommandReport for SubclustersReport<'_> {
     fn document(&self) -> Result<impl Serialize, Error> {
         let ComparedScope { from, to, omitted } = &self.scope;
-        let changed = self.changes.list();
-        let files = changed.iter().map(|(status, path)| AffectedFile::new(status.word(), path));
         let directories = omitted.iter().map(|path| String::from_utf8_lossy(path).into_owned());
         Ok(SubclustersDiff {
             diff: FilesDiff {
-                files: files.collect(),
+                files: self.files.clone(),
                 patch: String::from_utf8_lossy(&self.patch).into_owned(),
             },
             from: from.to_api(),
@@ -296,20 +302,24 @@ fn match_secrets(
     before: &TreeFiles,
     after: &mut TreeFiles,
 ) -> Result<Vec<String>, Error> {
-    let mut different = after.clone();
-    different.retain(|path, version| before.get(path).is_some_and(|old| old.id != version.id));
-    let names = common_secrets(before, &different);
+    let differs = |path: &&Vec<u8>| after.get(*path).is_some_and(|new| new.id != before[*path].id);
+    let names = Vec::from_iter(
+        before.keys().filter(differs).filter_map(|path| secret_name(path)).map(str::to_owned),
+    );
     if names.is_empty() {
         return Ok(Vec::new());
     }
-    match same_secrets(remote, sides.map(|side| (side.subcluster, side.commit))) {
-        Ok(same) => {
-            keep_secrets(before, after, same.iter().map(String::as_str));
-            Ok(Vec::new())
-        }
-        Err(error @ Error::Remote(client::Error::Connection(_))) => Err(error),
+    let [from, to] = sides;
+    let request = SecretComparisonRequest {
+        commit: from.commit.into(),
+        other: to.subcluster.to_owned(),
+        other_commit: to.commit.into(),
+    };
+    let path = format!("/subclusters/{}/secrets/compare", percent_encode(from.subcluster));
+    let (same, uncompared) = match remote.query(&path, &request) {
+        Ok(SecretComparison { same }) => (same, Vec::new()),
+        Err(error @ client::Error::Connection(_)) => return Err(error.into()),
         Err(error) => {
-            keep_secrets(before, after, names.iter().copied());
             let listed = Vec::from_iter(names.iter().map(|name| name.as_bytes().to_vec()));
             // Printed even with `--quiet`, because the result is incomplete.
             print::warning(format_args!(
@@ -317,7 +327,32 @@ fn match_secrets(
                 printable_truncated_list(&listed, MAX_LISTED),
                 error.to_message().summary()
             ));
-            Ok(names.into_iter().map(str::to_owned).collect())
+            (names.clone(), names)
+        }
+    };
+    for path in same.iter().map(|name| secret_path::encrypted(name.as_bytes())) {
+        if let Some((new, old)) = after.get_mut(&path).zip(before.get(&path)) {
+            new.id = old.id;
         }
     }
+    Ok(uncompared)
+}
+
+/// Replaces each secret that differs from `other_side` with a line such as `(old secret NAME, not shown)`.
+fn mask_secrets(
+    scratch: &ScratchRepository,
+    files: &TreeFiles,
+    other_side: &TreeFiles,
+    age: &str,
+) -> Result<TreeFiles, Error> {
+    let mut masked = files.clone();
+    for (path, version) in &mut masked {
+        if let Some(name) = secret_name(path)
+            && other_side.get(path).is_none_or(|other| other.id != version.id)
+        {
+            let text = format!("({age} secret {name}, not shown)\n");
+            version.id = scratch.repository().blob(text.as_bytes())?;
+        }
+    }
+    Ok(masked)
 }

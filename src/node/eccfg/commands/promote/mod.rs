@@ -5,31 +5,22 @@ pub mod cherry_pick;
 pub mod compare;
 mod copy;
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
 
-use ecconfigd_api::output::{AffectedFile, FilesResult};
-use ecconfigd_api::{SecretComparison, SecretComparisonRequest, SubclusterRevision};
+use ecconfigd_api::SubclusterRevision;
 use ecconfigd_base::message::Message;
 use ecconfigd_base::print::printable;
-use ecconfigd_base::secret_path;
-use ecconfigd_client::{Remote, SubclusterHead, TransferProgress, percent_encode};
-use ecconfigd_git::diff::Diff;
-use ecconfigd_git::merge::revision::secret_name;
-use ecconfigd_worktree::{Checkout, FileStatus, GLOBAL, TreeFiles, read_tree};
+use ecconfigd_client::{Remote, SubclusterHead, TransferProgress};
+use ecconfigd_worktree::{Checkout, GLOBAL, TreeFiles, read_tree};
 use git2::{Oid, Repository};
 use tempfile::TempDir;
 
 pub use self::copy::SubclusterCopy;
-use super::rollout::request_status;
 use super::subcluster::unknown_subcluster;
 use crate::Error;
-use crate::history::reversal::changed_files;
-use crate::history::{History, Revision, has_time, request_accepted};
-use crate::output::color::PaintedText;
-use crate::output::patch::{PatchFormat, painted};
+use crate::history::{History, Revision, has_time, plain_number, request_accepted};
 use crate::session::Session;
 
 /// A revision of a subcluster.
@@ -91,14 +82,6 @@ impl ScratchRepository {
         &self.checkout.repository
     }
 
-    /// Makes a commit of a working copy available, with its history.
-    fn borrow_commit(&mut self, checkout: &Checkout, commit: Oid) -> Result<(), Error> {
-        let objects = checkout.repository.path().join("objects");
-        self.repository().odb()?.add_disk_alternate(&objects.to_string_lossy())?;
-        self.known.push(commit);
-        Ok(())
-    }
-
     /// Fetches a subcluster, and finds a revision as [`History::find`] does.
     fn fetch<'a>(
         &mut self,
@@ -136,16 +119,26 @@ impl ScratchRepository {
     }
 }
 
-/// Warns if a stopped rollout holds back this revision in `source`. The stop will not apply to a copy of the files.
-fn warn_if_stopped(remote: &mut Remote, source: &str, revision: u64) -> Result<(), Error> {
-    if request_status(remote, source)?.holds_back(revision) {
-        // Also with `--quiet`, which is how a job would promote them.
-        ecconfigd_base::print::warning(
-            Message::new(format!("this includes changes that a stop holds back in {source}"))
-                .hint(format!("to see why, run `eccfg rollout --subcluster {source}`")),
-        );
+/// Looks up a revision in a history, such as [`History::find`].
+pub type RevisionSearch = for<'r> fn(&History<'r>, &str) -> Result<Revision<'r>, Error>;
+
+/// The number of a revision of a subcluster. Only another name than a number needs its history.
+pub fn find_revision(
+    session: &Session,
+    remote: &mut Remote,
+    subcluster: &str,
+    text: &str,
+    search: RevisionSearch,
+) -> Result<u64, Error> {
+    if let Some(number) = plain_number(text) {
+        return Ok(number);
     }
-    Ok(())
+    let heads = remote.confirmed_subclusters(&[subcluster])?;
+    let mut scratch = ScratchRepository::new()?;
+    let newest = scratch.fetch(session, remote, &heads, subcluster, "HEAD")?;
+    let history = History::at_head(scratch.repository(), newest.commit)?;
+    let history = history.dated(&request_accepted(remote, subcluster)?);
+    Ok(FetchedRevision::found(subcluster, search(&history, text))?.number)
 }
 
 /// `global` has the same paths as a subcluster, but nodes put its files elsewhere.
@@ -165,101 +158,4 @@ fn ensure_same_kind(one: &str, other: &str) -> Result<(), Error> {
 fn repository_path(argument: &[u8]) -> Vec<u8> {
     let parts = argument.split(|&byte| byte == b'/').filter(|part| !matches!(*part, b"" | b"."));
     parts.collect::<Vec<_>>().join(&b'/')
-}
-
-/// Asks the server which secrets have the same plaintext in two commits.
-fn same_secrets(remote: &mut Remote, sides: [(&str, Oid); 2]) -> Result<BTreeSet<String>, Error> {
-    let [(name, commit), (other, other_commit)] = sides.map(|(name, commit)| (name, commit.into()));
-    let request = SecretComparisonRequest { commit, other: other.to_owned(), other_commit };
-    let path = format!("/subclusters/{}/secrets/compare", percent_encode(name));
-    let response: SecretComparison = remote.query(&path, &request)?;
-    Ok(response.same.into_iter().collect())
-}
-
-/// The secrets that are in both sets of files.
-fn common_secrets<'f>(one: &'f TreeFiles, other: &TreeFiles) -> Vec<&'f str> {
-    one.keys()
-        .filter(|path| other.contains_key(*path))
-        .filter_map(|path| secret_name(path))
-        .collect()
-}
-
-/// Gives these secrets the same blob as in `before`, so that they do not count as changed.
-fn keep_secrets<'n>(
-    before: &TreeFiles,
-    after: &mut TreeFiles,
-    names: impl Iterator<Item = &'n str>,
-) {
-    for path in names.map(|name| secret_path::encrypted(name.as_bytes())) {
-        if let Some((new, old)) = after.get_mut(&path).zip(before.get(&path)) {
-            new.id = old.id;
-        }
-    }
-}
-
-/// The files before and after a change.
-pub struct FileChanges<'a> {
-    pub checkout: &'a Checkout,
-    pub before: &'a TreeFiles,
-    pub after: &'a TreeFiles,
-}
-
-impl FileChanges<'_> {
-    fn list(&self) -> Vec<(FileStatus, Vec<u8>)> {
-        let changed = changed_files(self.before, self.after).into_iter();
-        changed.map(|(status, path)| (status, self.checkout.tree_path(path))).collect()
-    }
-
-    /// The patch, with one line in place of each ciphertext.
-    fn patch(&self, format: PatchFormat) -> Result<PaintedText, Error> {
-        let before = self.mask_secrets(self.before, self.after, "old")?;
-        let after = self.mask_secrets(self.after, self.before, "new")?;
-        format.between_files(self.checkout, &before, &after)
-    }
-
-    /// Replaces each secret that differs from `other_side` with a line such as `(old secret NAME, not shown)`.
-    fn mask_secrets(
-        &self,
-        files: &TreeFiles,
-        other_side: &TreeFiles,
-        age: &str,
-    ) -> Result<TreeFiles, Error> {
-        let mut masked = files.clone();
-        for (path, version) in &mut masked {
-            if let Some(name) = secret_name(path)
-                && other_side.get(path).is_none_or(|other| other.id != version.id)
-            {
-                let text = format!("({age} secret {name}, not shown)\n");
-                version.id = self.checkout.repository.blob(text.as_bytes())?;
-            }
-        }
-        Ok(masked)
-    }
-
-    /// Prints the patch and then the list of files, which stays in sight. With `is_optional`, `--quiet` omits both.
-    pub fn preview(
-        &self,
-        session: &Session,
-        target: &str,
-        is_optional: bool,
-        result: &mut FilesResult,
-    ) -> Result<(), Error> {
-        let list = self.list();
-        for (status, path) in &list {
-            result.files.push(AffectedFile::new(status.word(), path));
-        }
-        if is_optional && session.output.is_quiet {
-            return Ok(());
-        }
-        let Checkout { repository, prefix, .. } = self.checkout;
-        let masked = Diff::of_files(repository, prefix, self.before, self.after)?;
-        session.output.print_painted(&painted(&masked))?;
-        session
-            .output
-            .print(format_args!("Files to change in {target} (A added, D deleted, M modified):"));
-        for (status, path) in list {
-            session.output.print(format_args!("    {status}    {}", printable(&path)));
-        }
-        Ok(())
-    }
 }

@@ -6,7 +6,6 @@ mod status;
 mod stop;
 #[cfg(test)]
 mod tests;
-mod undone;
 mod wait;
 
 use ecconfigd_api::output::{RolloutResult, WaitResult};
@@ -19,9 +18,8 @@ use ecconfigd_momentum::GLOBAL;
 use hyper::Method;
 use serde::Serialize;
 
-pub use self::status::included_line;
 use self::status::{StatusContext, included_lines};
-pub use self::stop::{offer_retry, revert_command};
+pub use self::stop::undo_command;
 pub use self::wait::wait_for_commit;
 use self::wait::{AwaitedChange, NodeTally};
 use super::nodes::parse_revision;
@@ -48,8 +46,7 @@ pub fn run(
     let (action, target) = match command {
         Status => {
             let status = request_status(&mut remote, &subcluster)?;
-            return printer
-                .report(session.output, StatusReport { session, remote, subcluster, status });
+            return printer.report(session.output, StatusReport { session, remote, status });
         }
         History => {
             let records: Vec<RolloutRecord> =
@@ -79,7 +76,6 @@ pub fn run(
 struct StatusReport<'a> {
     session: &'a Session,
     remote: Remote,
-    subcluster: String,
     status: RolloutStatus,
 }
 
@@ -90,7 +86,6 @@ impl CommandReport for StatusReport<'_> {
 
     fn print_text(&mut self, output: Output) -> Result<(), Error> {
         output.print(describe(self.session, &mut self.remote, &self.status));
-        super::scheduled::print_upcoming(self.session, &mut self.remote, &self.subcluster);
         Ok(())
     }
 }
@@ -185,5 +180,5 @@ fn count_nodes(remote: &mut Remote, status: &RolloutStatus) -> Option<NodeTally>
         global: status.release.map(|release| release.global.revision),
     };
     let list = change.request_nodes(remote).ok()?;
-    Some(NodeTally::of(&list.rows, &change, |_| false))
+    Some(NodeTally::of(&list.rows, &change))
 }

@@ -201,12 +201,7 @@ fn facts(status: &RolloutStatus, context: &StatusContext<'_>) -> Vec<String> {
         ("Until", time(wait.and_then(|wait| wait.until))),
         ("Expected end", time(status.expected_end)),
         ("Windows", status.window.as_deref().map(|window| windows(status, window))),
-        (
-            "Freeze",
-            status
-                .freeze
-                .then(|| "new changes are held back (set in global/ecconfigd.conf)".to_owned()),
-        ),
+        ("Freeze", status.freeze.then(|| freeze(status))),
         ("Started", time(status.started)),
         ("Stopped", time(stop.map(|stop| stop.time))),
         ("Stable", stable_release(status)),
@@ -232,6 +227,11 @@ fn stable_release(status: &RolloutStatus) -> Option<String> {
         None => "",
     };
     Some(format!("{stable}{effect}"))
+}
+
+fn freeze(status: &RolloutStatus) -> String {
+    let reason = status.freeze_reason.as_deref().map(|reason| format!(" ({})", clean(reason)));
+    format!("new changes are held back{}", reason.unwrap_or_default())
 }
 
 fn windows(status: &RolloutStatus, window: &WindowStatus) -> String {
@@ -271,7 +271,7 @@ fn is_queued(status: &RolloutStatus, included: &IncludedRevision) -> bool {
 }
 
 /// The number, author and subject of a revision. `mark` follows the number.
-pub fn included_line(included: &IncludedRevision, mark: &str) -> String {
+fn included_line(included: &IncludedRevision, mark: &str) -> String {
     let IncludedRevision { subcluster, revision, author, subject, .. } = included;
     let global = if subcluster == GLOBAL { "global " } else { "" };
     let start = format!("{global}r{revision}{mark} | {} | ", clean(author));
@@ -305,8 +305,8 @@ fn commands(status: &RolloutStatus, context: &StatusContext<'_>) -> Vec<String> 
     let run = |action: &str| format!("run `eccfg rollout {action} --subcluster {name}`.");
     match status.state {
         RolloutPhase::Stopped => {
-            let revert = stop::revert_command(status, context.local);
-            let revert = revert.map(|command| format!("To revert it, {command}."));
+            let revert = stop::undo_command(status, context.local);
+            let revert = revert.map(|command| format!("To undo it, {command}."));
             let fix = format!("To fix it, {}.", stop::fix_commands(status));
             revert
                 .into_iter()
@@ -328,7 +328,7 @@ fn commands(status: &RolloutStatus, context: &StatusContext<'_>) -> Vec<String> 
             format!("To send it to all nodes, {}", run("promote")),
         ],
         RolloutPhase::Frozen => vec![
-            "To end the freeze, remove `freeze` from global/ecconfigd.conf and commit.".to_owned(),
+            format!("To end the freeze, run `eccfg unfreeze --subcluster {name}`."),
             format!("To release it without waves, {}", run("promote")),
         ],
         _ => Vec::new(),

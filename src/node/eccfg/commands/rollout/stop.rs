@@ -1,22 +1,13 @@
 //! Explains a stopped rollout: why it stopped, and the commands that end the stop.
 
-use std::collections::BTreeSet;
-
-use ecconfigd_api::{
-    ChangeSelector, FailedNode, NodeFailure, RolloutAction, RolloutRequest, RolloutStatus,
-    RolloutStop,
-};
+use ecconfigd_api::{ChangeSelector, FailedNode, NodeFailure, RolloutStatus, RolloutStop};
 use ecconfigd_base::print::printable;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_validation::counted;
-use hyper::Method;
 
-use super::status::{clean, included_lines, progress, wrap};
-use super::{gates, path, request_status};
-use crate::Error;
+use super::gates;
+use super::status::{clean, wrap};
 use crate::commands::nodes::WIDTH;
-use crate::login::LoginAs;
-use crate::session::Session;
 
 /// Who aborted the rollout, the gates' figures, or the failed nodes with their output, as indented lines.
 pub fn cause(stop: &RolloutStop) -> Vec<String> {
@@ -46,49 +37,19 @@ fn failed_node(FailedNode { node, reason, failure }: &FailedNode) -> Vec<String>
 }
 
 /// How to undo the stopped change, starting with "run". `local` is the subcluster of this node's working copy.
-pub fn revert_command(status: &RolloutStatus, local: Option<&str>) -> Option<String> {
+pub fn undo_command(status: &RolloutStatus, local: Option<&str>) -> Option<String> {
     let (subcluster, selector) = status.stop.as_ref()?.selector();
     let place = match subcluster {
         _ if Some(subcluster) == local => String::new(),
-        GLOBAL => "--global ".to_owned(),
-        _ => format!("--subcluster {} ", clean(subcluster)),
+        GLOBAL => " --global".to_owned(),
+        _ => format!(" --subcluster {}", clean(subcluster)),
     };
+    // The stopped changes are the default.
     let change = match selector {
-        ChangeSelector::Stop(id) => format!("--stop {id}"),
-        ChangeSelector::Revision(number) | ChangeSelector::After(number) => number.to_string(),
+        ChangeSelector::Revision(number) => format!(" {number}"),
+        ChangeSelector::Stop(_) | ChangeSelector::After(_) => String::new(),
     };
-    Some(format!("run `eccfg revert-revision {place}{change}`"))
-}
-
-/// On a terminal, offers to retry each stop that holds back a new revision of `subcluster`. Returns whether none is
-/// left.
-pub fn offer_retry(session: &Session, subcluster: &str) -> Result<bool, Error> {
-    if !session.output.can_prompt() {
-        return Ok(false);
-    }
-    let (mut remote, _) = session.connect_to_any(LoginAs::Caller)?;
-    let status = request_status(&mut remote, subcluster)?;
-    let stops = status.subclusters.iter().chain([&status]).filter_map(|part| part.stop.as_ref());
-    let names: BTreeSet<&str> = stops
-        .map(|stop| if subcluster == GLOBAL { stop.subcluster.as_str() } else { subcluster })
-        .collect();
-    for name in names {
-        let stopped = request_status(&mut remote, name)?;
-        if stopped.stop.is_none() {
-            continue;
-        }
-        session.output.print(format_args!("A retry in {} starts at the first wave.", clean(name)));
-        included_lines(&stopped).iter().for_each(|line| session.output.print(line));
-        if session.output.confirm("Retry the stop, and roll out all of these?") != Some(true) {
-            return Ok(false);
-        }
-        // The server may have closed the idle connection during the prompt.
-        (remote, _) = session.connect_to_any(LoginAs::Caller)?;
-        let request = RolloutRequest::for_status(RolloutAction::Retry, &stopped);
-        let retried: RolloutStatus = remote.send(Method::POST, &path(name), &request)?;
-        session.output.info(format_args!("Rollout of {}.", progress(&retried)));
-    }
-    Ok(true)
+    Some(format!("run `eccfg undo{place}{change}`"))
 }
 
 /// How to commit a fix, starting with "run".

@@ -469,14 +469,14 @@ fn many_nodes_fit_the_width_and_hostile_text_is_sanitized() {
 }
 
 #[test]
-fn revert_command_covers_exactly_the_stopped_change() {
-    let by_stop = "`eccfg revert-revision --stop ID`";
+fn undo_command_covers_exactly_the_stopped_change() {
+    let by_stop = "`eccfg undo`";
     for (own, global, changes, expected) in [
-        (14, 3, 1, "`eccfg revert-revision 14`"),
+        (14, 3, 1, "`eccfg undo 14`"),
         (16, 3, 3, by_stop),
-        (14, 4, 1, "`eccfg revert-revision 14`"),
-        (13, 4, 1, "`eccfg revert-revision --global 4`"),
-        (13, 5, 1, "`eccfg revert-revision --global --stop ID`"),
+        (14, 4, 1, "`eccfg undo 14`"),
+        (13, 4, 1, "`eccfg undo --global 4`"),
+        (13, 5, 1, "`eccfg undo --global`"),
         (14, 4, 2, by_stop),
         (15, 4, 2, by_stop),
     ] {
@@ -484,15 +484,14 @@ fn revert_command_covers_exactly_the_stopped_change() {
         let stop = status.stop.as_mut().unwrap();
         stop.release = release(own, global);
         stop.changes = changes;
-        let id = format!("{:.7}", status.stop.as_ref().unwrap().change);
         assert_eq!(
-            stop::revert_command(&status, Some("default")).unwrap(),
-            format!("run {}", expected.replace("ID", &id))
+            stop::undo_command(&status, Some("default")).unwrap(),
+            format!("run {expected}")
         );
     }
     assert_eq!(
-        stop::revert_command(&stopped(), Some("west")).unwrap(),
-        "run `eccfg revert-revision --subcluster default 14`"
+        stop::undo_command(&stopped(), Some("west")).unwrap(),
+        "run `eccfg undo --subcluster default 14`"
     );
 }
 
@@ -540,13 +539,11 @@ fn node_runs_a_change_only_with_both_halves() {
         node("blocked", [13, 3], NodeStatus { update_failed: true, ..rejected(12) }),
         node("fix-untried", [13, 3], NodeStatus { update_failed: false, ..rejected(15) }),
         node("hook", [15, 4], NodeStatus { state: NodeState::Failed, running: false, ..ok() }),
-        node("undone", [16, 4], ok()),
         node("held", [13, 3], NodeStatus { held: true, ..ok() }),
         node("offline", [13, 3], NodeStatus { state: NodeState::Offline, ..ok() }),
     ];
-    let is_undone = |row: &NodeRevision| row.revision == Some(16);
-    let tally = NodeTally::of(&rows, &change(14, Some(4)), is_undone);
-    let late = nodes("failed-earlier fix-untried half unconfirmed undone");
+    let tally = NodeTally::of(&rows, &change(14, Some(4)));
+    let late = nodes("failed-earlier fix-untried half unconfirmed");
     assert_eq!((tally.running, tally.late), (1, late));
     let others = ["blocked failed hook", "held", "offline"].map(nodes);
     assert_eq!([tally.failed, tally.held, tally.offline], others);

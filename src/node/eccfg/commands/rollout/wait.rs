@@ -1,26 +1,22 @@
 //! `eccfg rollout wait` and `--wait`: succeed only once a change is stable and the nodes report that they run it.
 
-use std::collections::HashMap;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use ecconfigd_api::{
-    ChangeSelector, NodeRevision, NodeSample, NodeState, NodeStatus, NumberedCommit, Release,
-    RolloutPhase, RolloutStatus,
+    NodeSample, NodeState, NodeStatus, Release, RevisionEffect, RolloutPhase, RolloutStatus,
+    RolloutStop,
 };
 use ecconfigd_base::message::Message;
 use ecconfigd_client as client;
-use ecconfigd_client::{NodeList, Remote};
-use ecconfigd_git::protocol::Id;
+use ecconfigd_client::{NodeList, Remote, percent_encode};
 use ecconfigd_momentum::GLOBAL;
 
 use super::status::{awaits_window, cause, clean, names, progress, waiting_for};
-use super::undone::is_undone;
 use super::{gates, request_status, stop};
 use crate::Error;
 use crate::cli::args::CommitWaitOptions;
 use crate::commands::nodes::{awaited_revision, warn_unresponsive_members};
-use crate::commit::undo::request_selection;
 use crate::login::LoginAs;
 use crate::output::ProgressDisplay;
 use crate::session::Session;
@@ -114,20 +110,14 @@ impl AwaitedChange {
 }
 
 impl NodeTally {
-    /// `is_undone` is true for a revision that has undone the change.
-    pub fn of(
-        rows: &[NodeStatus],
-        change: &AwaitedChange,
-        is_undone: impl Fn(&NodeRevision) -> bool,
-    ) -> Self {
+    pub fn of(rows: &[NodeStatus], change: &AwaitedChange) -> Self {
         let mut tally = Self::default();
         for node in rows.iter().filter(|node| node.pulls(&change.subcluster)) {
             let halves = || change.halves().map(|(name, revision)| (node.half(name), revision));
             // An earlier failure stays in the report until the node has tried its assigned release.
             let has_rejected = node.update_failed
                 && halves().all(|(row, revision)| row.assigned >= Some(revision));
-            let has_files =
-                halves().all(|(row, revision)| row.revision >= Some(revision) && !is_undone(row));
+            let has_files = halves().all(|(row, revision)| row.revision >= Some(revision));
             let has_failed = node.state == NodeState::Failed && (has_rejected || has_files);
             if node.state == NodeState::Offline {
                 tally.offline.add(&node.node);
@@ -186,14 +176,19 @@ pub fn run(
     let global = AwaitedChange { subcluster: GLOBAL.to_owned(), revision, global: None };
     // This subcluster keeps a stable revision of `global` that stops in another one.
     let status = request_status(&mut waiter.remote, GLOBAL)?;
-    let stopped = status.stop.as_ref().and_then(|stop| stop.global_range(&status.includes));
-    if stopped.is_some() && global.is_held_back(&status) {
+    let stopped = status.stop.as_ref().and_then(RolloutStop::global_range);
+    // The list leaves out changes to the settings, which no stop holds back.
+    let mut pending = status.includes.iter().map(|included| included.revision);
+    if stopped
+        .is_some_and(|range| pending.any(|number| range.base < number && number <= range.newest))
+        && global.is_held_back(&status)
+    {
         return Err(waiter.stop_error(&global, &status));
     }
 
     let mut rows = global.request_nodes(&mut waiter.remote)?.rows;
     rows.retain(|row| row.global.revision < Some(revision));
-    let lacking = NodeTally::of(&rows, &global, |_| false);
+    let lacking = NodeTally::of(&rows, &global);
     if lacking.failed.count > 0 {
         let summary = format!("global revision {revision} failed in another subcluster");
         return Err(error_about(&summary, &lacking.failed));
@@ -232,8 +227,7 @@ pub fn wait_for_commit(
     // Such a revision may follow one that is stopped or frozen, and then reaches no node.
     if let [(name, revision)] = revisions
         && name == GLOBAL
-        && request_selection(&mut remote, GLOBAL, &ChangeSelector::Revision(*revision))?
-            .is_settings_only
+        && request_effect(&mut remote, GLOBAL, *revision, *revision)?.is_settings_only
     {
         session.output.info("The settings are in effect.");
         return Ok(());
@@ -253,6 +247,18 @@ pub fn wait_for_commit(
     }
     print_success(session, &change(&revisions[0]), &nodes);
     Ok(())
+}
+
+fn request_effect(
+    remote: &mut Remote,
+    name: &str,
+    revision: u64,
+    at: u64,
+) -> Result<RevisionEffect, client::Error> {
+    remote.get(&format!(
+        "/subclusters/{}/effect?consistent&revision={revision}&at={at}",
+        percent_encode(name)
+    ))
 }
 
 fn print_success(session: &Session, change: &AwaitedChange, nodes: &NodeTally) {
@@ -299,8 +305,6 @@ struct Waiter<'a> {
     remote: Remote,
     start: Instant,
     timeout: Duration,
-    /// For each commit that has been examined, whether it has undone the change.
-    undone: HashMap<Id, bool>,
     /// Since when some member has been silent.
     silent_since: Option<Instant>,
     /// The warning about gates that the awaited change has failed without being stopped.
@@ -316,7 +320,6 @@ impl<'a> Waiter<'a> {
             remote,
             start: Instant::now(),
             timeout: Duration::from_secs(timeout),
-            undone: HashMap::new(),
             silent_since: None,
             gate_warning: None,
             window_note: None,
@@ -424,7 +427,7 @@ impl<'a> Waiter<'a> {
         has_timed_out: bool,
     ) -> Result<Option<(NodeList, NodeTally)>, Error> {
         let list = change.request_nodes(&mut self.remote)?;
-        let nodes = self.tally(change, &list.rows)?;
+        let nodes = NodeTally::of(&list.rows, change);
         self.silent_since =
             (!list.silent.is_empty()).then(|| self.silent_since.unwrap_or_else(Instant::now));
         let awaits_member = !has_timed_out
@@ -464,46 +467,18 @@ impl<'a> Waiter<'a> {
         Ok(Some((list, nodes)))
     }
 
-    /// A node can be ahead of the stable release, or behind it, on a revision that has undone the change.
-    fn tally(&mut self, change: &AwaitedChange, rows: &[NodeStatus]) -> Result<NodeTally, Error> {
-        // This loop fills `self.undone`, because the callback below cannot make requests.
-        for (subcluster, awaited) in change.halves() {
-            let rows = rows
-                .iter()
-                .filter(|row| row.state != NodeState::Offline)
-                .map(|row| row.half(subcluster));
-            for (commit, revision) in rows.filter_map(|row| row.commit.zip(row.revision)) {
-                self.is_undone(subcluster, awaited, NumberedCommit { commit, revision })?;
-            }
-        }
-        let is_undone =
-            |row: &NodeRevision| row.commit.is_some_and(|id| self.undone.get(&id) == Some(&true));
-        Ok(NodeTally::of(rows, change, is_undone))
-    }
-
-    fn is_undone(
-        &mut self,
-        subcluster: &str,
-        revision: u64,
-        later: NumberedCommit,
-    ) -> Result<bool, Error> {
-        if let Some(known) = self.undone.get(&later.commit) {
-            return Ok(*known);
-        }
-        let result = is_undone(self.session, &mut self.remote, subcluster, revision, later)?;
-        self.undone.insert(later.commit, result);
-        Ok(result)
-    }
-
-    /// Fails if the stable release has undone the change. Its higher number alone would look like success.
+    /// Fails if the release that the nodes are getting has undone the change. Its higher number alone would look like success.
     fn ensure_not_undone(
         &mut self,
         change: &AwaitedChange,
         status: &RolloutStatus,
     ) -> Result<(), Error> {
-        let Some(stable) = status.stable else { return Ok(()) };
-        for ((name, revision), later) in change.halves().zip([stable.own, stable.global]) {
-            if self.is_undone(name, revision, later)? {
+        let candidate = status.release.filter(|_| status.state == RolloutPhase::Running);
+        let Some(release) = candidate.or(status.stable) else { return Ok(()) };
+        for ((name, revision), later) in change.halves().zip([release.own, release.global]) {
+            if later.revision > revision
+                && request_effect(&mut self.remote, name, revision, later.revision)?.is_undone
+            {
                 return Err(Error::refused(
                     Message::new(format!("revision {revision} of {name} was undone")).note(
                         format!(
@@ -529,8 +504,8 @@ impl<'a> Waiter<'a> {
                 message.note(format!("{} is held back until the stop is resolved", change.name()));
         }
         let local = crate::connection::own_subcluster(self.session);
-        let revert = stop::revert_command(status, local.as_deref())
-            .map(|command| format!("to revert it, {command}"));
+        let revert = stop::undo_command(status, local.as_deref())
+            .map(|command| format!("to undo it, {command}"));
         let retry = format!("to retry it, {}", stop::retry_command(status));
         Error::Refused(message.hints(revert).hint(retry))
     }

@@ -19,7 +19,6 @@ use crate::Error;
 use crate::cli::args::{KeyOwner, RotateKeyOptions};
 use crate::commands::nodes::fitted_lines;
 use crate::commit::draft::ChangeRecipe;
-use crate::commit::review::{DraftValidation, ReviewRequest};
 use crate::commit::submission::CommitSubmission;
 use crate::commit::{PushOutcome, Submitter, finish};
 use crate::login::LoginAs;
@@ -156,13 +155,10 @@ pub(super) fn rotate(
     };
 
     let mut submitter = Submitter::new(session, &options.submit, remote, lock, submission);
-    // The key is created only after the review, which never shows a ciphertext.
-    let placeholder = checkout.repository.blob(b"")?;
-    let preview = |_: &Checkout, files: &TreeFiles| Ok(with_secrets(files, |_| placeholder));
-    let draft = submitter.draft(ChangeRecipe::of(checkout, &preview))?;
-    let validation = DraftValidation::Skip;
-    let review = ReviewRequest { working_copy: &working_copy, question: None, validation };
-    if !submitter.review(&draft, &review)? {
+    if options.submit.dry_run {
+        session.output.info(format_args!(
+            "Dry run: all secrets of {subcluster} would be encrypted with a new key. Their contents stay the same."
+        ));
         return Ok(Completion::Done);
     }
 

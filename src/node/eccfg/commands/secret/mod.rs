@@ -3,8 +3,7 @@
 mod files;
 mod keys;
 
-pub(super) use self::files::{encrypt, ensure_no_edited_plaintext};
-pub(super) use self::keys::current_recipient;
+pub(super) use self::files::ensure_no_edited_plaintext;
 use crate::Error;
 use crate::cli::args::SecretCommand;
 use crate::cli::caller_files::CallerFiles;

@@ -96,7 +96,7 @@ impl ChangeLog for PushLog<'_> {
 
     fn changed_files(&self, name: &str, from: Id, to: Id) -> Option<BTreeSet<String>> {
         let subcluster = self.store.get(name).ok()?;
-        secrets::changed_plaintexts(&subcluster, from, to, Default::default).ok()
+        secrets::changed_plaintexts(&subcluster, None, from, to, Default::default).ok()
     }
 }
 
@@ -185,7 +185,7 @@ impl TestSite {
                 let newest = self.head(of)?.revision;
                 let history = prepare::ChangeHistory { store: &self.store, record: &|_, _| None };
                 let selection = history.after(of, 1 + revision as u64 % newest).ok()?;
-                let files = NewFiles::Undone(selection.changes.parts.first()?);
+                let files = NewFiles::Undone(selection.parts.first()?);
                 let (boot, pack) =
                     prepare::commit(&subcluster, newest, files, attacker, "Undo", spool).ok()??;
                 self.push(of, ATTACKER, ChangeSource::Push, &[boot], Some(&pack))?;
@@ -356,6 +356,7 @@ impl TestSite {
                 author: account.into(),
                 credential: Credential::Password { account: account.into(), id: 0 },
                 options: Default::default(),
+                name: None,
                 status: ChangeStatus::Waiting,
             },
             account: Some(account.into()),

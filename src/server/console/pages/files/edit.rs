@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use ecconfigd_api::{CommitDiagnostic, CommitResponse, ContentEncoding, FileOperation};
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use ecconfigd_api::{
+    CommitDiagnostic, CommitOutcome, CommitRequest, CommitResponse, ContentEncoding, FileOperation,
+};
 use ecconfigd_base::message::Message;
-use ecconfigd_changes::NewFiles;
 use ecconfigd_control::Error;
-use ecconfigd_control::push::DraftContent;
 use ecconfigd_git::diff::Diff;
 use ecconfigd_http::response::Body;
 use ecconfigd_momentum::GLOBAL;
@@ -15,11 +17,12 @@ use ecconfigd_policy::access::Action;
 use ecconfigd_repository as repository;
 use ecconfigd_repository::{BrowsedPath, browse};
 use hyper::Response;
+use sha2::{Digest, Sha256};
 
 use super::{check_changeable, is_secret, page_at};
 use crate::html::{
-    ButtonStyle, Card, DiffRows, FieldKind, Page, Paragraph, SourceFile, SourceLines, TextEditor,
-    Tone,
+    ButtonStyle, Card, DiffRows, FieldKind, Notice, Page, Paragraph, SourceFile, SourceLines,
+    TextEditor, Tone,
 };
 use crate::pages::draft::{ConsoleDraft, add_dry_run, add_failure};
 use crate::pages::history::changes::ROWS;
@@ -59,8 +62,8 @@ struct EditSession<'a> {
     page: Page,
     /// The lines that have diagnostics, from 1.
     marks: BTreeMap<usize, Tone>,
-    /// The label of the commit button, if a preview has shown that the change will be accepted.
-    confirmation: Option<String>,
+    /// The dry run of the text in the editor, if that has shown that the change will be accepted.
+    accepted: Option<CommitResponse>,
 }
 
 pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
@@ -95,14 +98,14 @@ impl<'a> EditSession<'a> {
         }
         let page = page_at(&at, format!("Edit {}", at.path), Some("Edit"));
         let path = at.path.into();
-        Ok(Self { visit, at, path, original, page, marks: BTreeMap::new(), confirmation: None })
+        Ok(Self { visit, at, path, original, page, marks: BTreeMap::new(), accepted: None })
     }
 
     fn new_file(visit: &'a Visit, at: BrowsedLocation<'a>, path: &str) -> Self {
         let page = page_at(&at, format!("New file in {}", at.name), Some("New file"));
         let path = path.trim().trim_start_matches('/').into();
         let original = BrowsedPath::Missing;
-        Self { visit, at, path, original, page, marks: BTreeMap::new(), confirmation: None }
+        Self { visit, at, path, original, page, marks: BTreeMap::new(), accepted: None }
     }
 
     fn is_new(&self) -> bool {
@@ -136,18 +139,27 @@ impl<'a> EditSession<'a> {
             self.add_conflict(&current, &text)?;
             return Ok(None);
         }
-        let write = [FileOperation::Write {
+        let changes = vec![FileOperation::Write {
             path: self.path.clone(),
             content: text.clone(),
             encoding: ContentEncoding::Text,
             executable: None,
         }];
         let visit = self.visit;
-        let content = DraftContent::Files(NewFiles::Edited(&write));
-        let draft =
-            ConsoleDraft { visit, subcluster: &subcluster, parent: self.at.newest, content };
+        let request = CommitRequest {
+            expected_revision: self.at.newest,
+            changes,
+            ..CommitRequest::default()
+        };
+        let draft = ConsoleDraft { visit, subcluster: &subcluster, request };
         let message = visit.parameters.get("message");
-        if visit.parameters.get("do") != "commit" {
+        // Nothing is committed whose risks nobody has seen, so a text that was edited again gets another preview.
+        let is_previewed = visit.parameters.get("previewed") == self.digest(typed);
+        if visit.parameters.get("do") != "commit" || !is_previewed {
+            if visit.parameters.get("do") == "commit" {
+                let text = "Nothing was committed yet. Review this version, then confirm it.";
+                self.page.add(Notice::new(Tone::Active, text));
+            }
             self.add_preview(draft.dry_run(message)?, &text);
             return Ok(None);
         }
@@ -167,9 +179,9 @@ impl<'a> EditSession<'a> {
 
     /// Shows the result of a dry run. `text` is the edited file.
     fn add_preview(&mut self, mut response: CommitResponse, text: &str) {
-        if can_commit(&response) {
-            self.confirmation = Some(commit_label(&response, "Commit"));
-        } else if let Some(preview) = &mut response.preview {
+        if let Some(preview) =
+            response.preview.as_mut().filter(|_| response.outcome == CommitOutcome::Invalid)
+        {
             // The effect of files that cannot be parsed is meaningless.
             preview.effective.clear();
         }
@@ -177,6 +189,12 @@ impl<'a> EditSession<'a> {
         let diagnostics = std::mem::take(&mut response.diagnostics);
         self.add_diagnostics(&diagnostics, text);
         add_dry_run(&mut self.page, self.at.name, &response);
+        self.accepted = Some(response).filter(can_commit);
+    }
+
+    /// Identifies what a preview has shown: this text in this file, on top of the newest revision.
+    fn digest(&self, typed: &str) -> String {
+        URL_SAFE_NO_PAD.encode(Sha256::digest(format!("{} {}\0{typed}", self.at.newest, self.path)))
     }
 
     /// Shows that somebody else has changed or created the file.
@@ -259,18 +277,16 @@ impl<'a> EditSession<'a> {
         } else {
             visit.form("edit", &self.at)
         };
-        let (preview, commit) = match self.confirmation {
-            None => (ButtonStyle::Primary, ButtonStyle::Plain),
-            Some(_) => (ButtonStyle::Plain, ButtonStyle::Primary),
-        };
-        let label = self.confirmation.as_deref().unwrap_or("Commit");
         let form = form
             .block(TextEditor::new(text, &self.marks))
             .field(FieldKind::Text, "message", "Commit message", visit.parameters.get("message"))
             .growing();
-        let form = choice::add(form, visit, self.at.name, &Default::default())
-            .button(preview, "preview", "Preview")
-            .button(commit, "commit", label);
+        let form = match &self.accepted {
+            None => form.button(ButtonStyle::Primary, "preview", "Preview"),
+            Some(preview) => choice::add_for(form.hidden("previewed", self.digest(text)), preview)
+                .button(ButtonStyle::Plain, "preview", "Preview")
+                .button(ButtonStyle::Primary, "commit", commit_label(preview, "Commit")),
+        };
         self.page.add(card.with(form));
         self.page
     }

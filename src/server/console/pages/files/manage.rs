@@ -1,9 +1,7 @@
 //! Renames or deletes a file.
 
-use ecconfigd_api::FileOperation;
-use ecconfigd_changes::NewFiles;
+use ecconfigd_api::{CommitRequest, FileOperation};
 use ecconfigd_control::Error;
-use ecconfigd_control::push::DraftContent;
 use ecconfigd_http::response::Body;
 use ecconfigd_repository::{BrowsedPath, browse};
 use hyper::Response;
@@ -35,10 +33,12 @@ fn start_page(at: &BrowsedLocation<'_>, verb: &str, failure: Option<&Error>) -> 
 fn draft<'a>(
     visit: &'a Visit,
     at: &'a BrowsedLocation<'_>,
-    operation: &'a FileOperation,
+    operation: FileOperation,
 ) -> ConsoleDraft<'a> {
-    let content = DraftContent::Files(NewFiles::Edited(std::slice::from_ref(operation)));
-    ConsoleDraft { visit, subcluster: &at.subcluster, parent: at.newest, content }
+    let changes = vec![operation];
+    let request =
+        CommitRequest { expected_revision: at.newest, changes, ..CommitRequest::default() };
+    ConsoleDraft { visit, subcluster: &at.subcluster, request }
 }
 
 fn commit(
@@ -47,7 +47,7 @@ fn commit(
 ) -> Result<Response<Body>, Error> {
     let at = file(visit)?;
     previewed(visit, at.newest)?;
-    draft(visit, &at, &operation(&at)?).commit(visit.parameters.get("message"))
+    draft(visit, &at, operation(&at)?).commit(visit.parameters.get("message"))
 }
 
 pub(crate) fn delete_page(visit: &Visit) -> Result<Page, Error> {
@@ -64,7 +64,7 @@ fn preview_deletion(visit: &Visit, failure: Option<&Error>) -> Result<Page, Erro
         label: "Delete file".into(),
     };
     let operation = FileOperation::Delete { path: at.path.into() };
-    draft(visit, &at, &operation).add_preview(&mut page, confirmation);
+    draft(visit, &at, operation).add_preview(&mut page, confirmation);
     Ok(page)
 }
 
@@ -106,7 +106,7 @@ fn preview_rename(visit: &Visit, failure: Option<&Error>) -> Result<Page, Error>
         label: "Rename file".into(),
     };
     match rename(&at, to) {
-        Ok(operation) => draft(visit, &at, &operation).add_preview(&mut page, confirmation),
+        Ok(operation) => draft(visit, &at, operation).add_preview(&mut page, confirmation),
         Err(error) => add_failure(&mut page, &error),
     }
     Ok(page)

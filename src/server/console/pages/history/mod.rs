@@ -3,8 +3,8 @@
 pub(super) mod changes;
 pub(super) mod cherry_pick;
 pub(super) mod list;
-pub(super) mod revert;
 pub(super) mod revision;
+pub(super) mod undo;
 
 use ecconfigd_control::Error;
 use ecconfigd_repository::RevisionInfo;

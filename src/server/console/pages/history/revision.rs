@@ -1,6 +1,8 @@
 //! One revision: its author and outcome, the nodes that run it, and its changes.
 
-use ecconfigd_control::{Error, rollouts};
+use std::collections::HashMap;
+
+use ecconfigd_control::{Error, included, rollouts};
 use ecconfigd_git::merge::revision::origin_of;
 use ecconfigd_repository::RevisionInfo;
 use ecconfigd_validation::counted;
@@ -46,7 +48,7 @@ fn add_actions(visit: &Visit, at: &BrowsedLocation<'_>, page: &mut Page) {
         add(ButtonStyle::Risky, &format!("Roll back to r{}", at.revision), "rollback");
     }
     if may_change(visit, at.name) && at.revision > 1 {
-        add(ButtonStyle::Risky, &format!("Revert r{}", at.revision), "revert");
+        add(ButtonStyle::Risky, &format!("Undo r{}", at.revision), "revert");
     }
 }
 
@@ -88,8 +90,12 @@ fn commit_facts(
 fn deployment(visit: &Visit, at: &BrowsedLocation<'_>, info: &RevisionInfo) -> Card {
     let mut rows = visit.fleet();
     rows.retain(|row| row.received.report.pulls(at.name));
-    let running =
-        rows.iter().filter(|row| row.verdict.is_running && row.half(at.name).commit == info.commit);
+    let mut known = HashMap::new();
+    let running = rows.iter().filter(|row| {
+        let commit = row.half(at.name).commit;
+        let contains = || included::contains(&visit.app, at.name, commit, at.revision);
+        row.verdict.is_running && *known.entry(commit).or_insert_with(contains)
+    });
     let running = Vec::from_iter(running.map(|row| row.node()));
     let failed = rows.iter().filter(|row| row.half(at.name).rejected == Some(info.commit));
     let failed = Vec::from_iter(failed.map(|row| row.node()));

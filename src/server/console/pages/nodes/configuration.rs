@@ -5,8 +5,8 @@ use std::cmp::Reverse;
 use ecconfigd_api::{FileList, InspectionResult, ListedFile};
 use ecconfigd_base::message::ToMessage;
 use ecconfigd_changes::{InspectionRequest, known_nodes};
-use ecconfigd_control::Error;
 use ecconfigd_control::fleet::{FleetRow, InstalledCommit};
+use ecconfigd_control::{Error, included};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_validation::{SiteQuery, counted};
 use tokio::runtime::Handle;
@@ -48,14 +48,14 @@ fn revisions_of(
     let rejected = half.rejected.and_then(|commit| subcluster.revision_of(commit));
     let revisions = (1..=newest).rev().take(RECENT_REVISIONS).map(|number| {
         let revision = visit.app.revision_info(&subcluster, number)?;
-        let result = if installed == Some(number) {
+        let result = if included::contains(&visit.app, name, half.commit, number) {
             Phrase::badge(Tone::Good, "installed")
         } else if rejected == Some(number) {
             Phrase::badge(Tone::Bad, "rejected")
         } else if installed.is_none_or(|installed| number > installed) {
             Phrase::badge(Tone::Pending, "not installed")
         } else {
-            Phrase::badge(Tone::Neutral, "superseded")
+            Phrase::badge(Tone::Neutral, "undone")
         };
         let cells = [
             revision_link(name, number),

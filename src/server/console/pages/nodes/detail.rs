@@ -110,7 +110,7 @@ fn failure(visit: &Visit, row: &FleetRow<'_>) -> Option<Card> {
     let output = details.map_or_else(|| reason.to_owned(), transcript);
     let hint = Phrase::from("If the cause was on the node, fix it and run ")
         + Phrase::typed("eccfg pull --retry")
-        + " there. Otherwise, fix or revert the change.";
+        + " there. Otherwise, fix or undo the change.";
     Some(card.with(Preformatted { text: output.into() }).with(Paragraph::muted(hint)))
 }
 

@@ -8,6 +8,7 @@ use ecconfigd_api::{
 use ecconfigd_base::time::unix_now;
 use ecconfigd_control::approval;
 use ecconfigd_control::fleet::FleetRow;
+use ecconfigd_control::included;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_momentum::masking::mask;
@@ -82,9 +83,16 @@ pub(super) fn of_rollouts<'a>(
 }
 
 fn stopped_rollout(visit: &Visit, status: &RolloutStatus, stop: &RolloutStop) -> Card {
-    let ranges = undo::stopped_revisions(visit, status);
-    let newest = match ranges.first() {
-        Some((name, range)) => change(visit, name, range.newest),
+    let stopped = RolloutStatus {
+        subcluster: stop.subcluster.clone(),
+        stable: Some(stop.base),
+        release: Some(stop.release),
+        ..RolloutStatus::default()
+    };
+    let revisions = included::revisions(&visit.app, &stopped);
+    let mut all = revisions.iter().map(|found| change(visit, &found.subcluster, found.revision));
+    let newest = match all.next() {
+        Some(newest) => newest,
         None => change(visit, &stop.subcluster, stop.release.own.revision),
     };
     let mut card = Card::new(Phrase::badge(Tone::Bad, "Stopped") + " " + newest)
@@ -98,15 +106,12 @@ fn stopped_rollout(visit: &Visit, status: &RolloutStatus, stop: &RolloutStop) ->
     card = add_failures(card, failures);
 
     // Any revision of the release may be the cause.
-    let all = ranges.iter().flat_map(|(name, range)| {
-        (range.base + 1..=range.newest).rev().map(move |number| (*name, number))
-    });
-    for (name, number) in all.skip(1).take(MAX_NAMED) {
-        card =
-            card.with(Paragraph::of(Phrase::from("Also includes ") + change(visit, name, number)));
+    for other in all.take(MAX_NAMED) {
+        card = card.with(Paragraph::of(Phrase::from("Also includes ") + other));
     }
-    let more: u64 = ranges.iter().map(|(_, range)| range.newest - range.base).sum();
-    if let more @ 1.. = (more as usize).saturating_sub(1 + MAX_NAMED) {
+    if let more @ 1.. =
+        (revisions.len() + stopped.omitted_revisions()).saturating_sub(1 + MAX_NAMED)
+    {
         card = card.with(Paragraph::of(format!("And {}.", counted(more, "more revision"))));
     }
     card.with(Paragraph::muted(stop_summary(status, stop)))
@@ -194,7 +199,7 @@ fn failed_nodes(visit: &Visit, subcluster: &str, nodes: &CountedNodes<'_>) -> Ca
     let mut card =
         Card::new(Phrase::badge(Tone::Bad, "Failed") + " " + what).action(view(nodes, list));
     if let Some((name, info)) = &culprit {
-        card = card.action(undo::revert_button(visit, name, info.number));
+        card = card.action(undo::revision_button(visit, name, info.number));
     }
     let failures = nodes.first.iter().map(|row| {
         let report = &row.received.report;

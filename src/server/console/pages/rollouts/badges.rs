@@ -3,7 +3,7 @@
 use ecconfigd_api::{
     GateVerdict, RolloutOutcome, RolloutPhase, RolloutRecord, RolloutStatus, WaitReason,
 };
-use ecconfigd_control::rollouts;
+use ecconfigd_control::{included, rollouts};
 
 use crate::html::{Phrase, Tone};
 use crate::visit::Visit;
@@ -36,6 +36,10 @@ pub(crate) fn rollout_badge(status: &RolloutStatus) -> Phrase {
 pub(crate) fn outcome(visit: &Visit, subcluster: &str, revision: u64) -> Phrase {
     let Some(state) = rollouts::state_of(&visit.app, subcluster) else { return Phrase::default() };
     let stable = state.stable.own.revision;
+    let head = visit.app.store.get(subcluster).ok().and_then(|own| own.snapshot().head);
+    if head.is_some_and(|head| !included::contains(&visit.app, subcluster, head.commit, revision)) {
+        return outcome_badge(RolloutOutcome::Undone);
+    }
     if revision > stable {
         let status = rollouts::local_status(&visit.app, subcluster);
         return if Some(revision) > status.revision {
@@ -47,7 +51,8 @@ pub(crate) fn outcome(visit: &Visit, subcluster: &str, revision: u64) -> Phrase 
     // A revision is also part of each later release that has changed only `global`.
     let is_own = |record: &&RolloutRecord| record.base.own.revision < revision;
     match record_of(&state.history, revision).filter(is_own) {
-        Some(record) => outcome_badge(record.outcome),
+        // Whatever became of its own rollout, the change is stable now.
+        Some(_) => outcome_badge(RolloutOutcome::Complete),
         None => Phrase::badge(Tone::Neutral, "Released"),
     }
 }

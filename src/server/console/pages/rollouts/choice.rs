@@ -1,59 +1,33 @@
-//! The part of a commit form that lists what else goes out, and can retry a stop or mark the change as urgent.
+//! The part of a commit form that says how the change will reach the nodes, and can retry a stop or make it urgent.
 
-use ecconfigd_api::{IncludedRevision, RolloutStatus, SelectedChanges};
-use ecconfigd_control::included;
-use ecconfigd_control::rollouts::local_status;
+use ecconfigd_api::{CommitResponse, ROLLOUT_NOTICE, is_held_back};
 use ecconfigd_git::protocol::{NOW, RETRY};
-use ecconfigd_validation::counted;
 
-use crate::html::{HtmlForm, Paragraph, Phrase};
-use crate::pages::phrases::revision_link;
+use crate::html::{HtmlForm, Notice, Tone};
 use crate::visit::Visit;
 
 const FIELD: &str = "rollout";
 
-/// Adds the list of waiting changes and the choice, if there is one. `undone` does not go out. Blocks.
-pub(in crate::pages) fn add(
-    mut form: HtmlForm,
-    visit: &Visit,
-    subcluster: &str,
-    undone: &SelectedChanges,
-) -> HtmlForm {
-    let status = local_status(&visit.app, subcluster).without_released();
-    let mut waiting = included::revisions(&visit.app, &status);
-    waiting.retain(|included| !undone.contains(&included.subcluster, included.revision));
-    let rules = visit.app.settings().settings.rollout.of(subcluster).clone();
-    let is_delayed = !rules.waves.is_empty() || rules.is_frozen || status.window.is_some();
-    let (default, other, label) = match &status.stop {
-        Some(_) if waiting.is_empty() => return form,
-        Some(_) => {
-            ("Do not retry the stop", RETRY, "Retry the stop, and roll out these changes too")
-        }
-        None if !waiting.is_empty() => {
-            ("Follow the rollout plan", NOW, "Deploy to all nodes after these changes")
-        }
-        None if is_delayed => ("Follow the rollout plan", NOW, "Deploy to all nodes now"),
-        None => return form,
-    };
-    for line in describe(&status, waiting) {
-        form = form.block(line);
-    }
-    form.select(FIELD, "Rollout", "", [("", default), (other, label)])
+/// Like [`add`], after a dry run. For a proposal, the approver chooses.
+pub(in crate::pages) fn add_for(form: HtmlForm, preview: &CommitResponse) -> HtmlForm {
+    add(form, preview.rollout.as_deref().filter(|_| !preview.needs_approval))
 }
 
-fn describe(status: &RolloutStatus, waiting: Vec<IncludedRevision>) -> Vec<Paragraph> {
-    let mut lines = Vec::new();
-    for included in waiting {
-        let text = Phrase::from("Not on all nodes yet: ")
-            + revision_link(&included.subcluster, included.revision)
-            + format!(" by {}: {}", included.author, included.subject);
-        lines.push(Paragraph::of(text));
-    }
-    if let omitted @ 1.. = status.omitted_revisions() {
-        let text = format!("Not on all nodes yet: {}", counted(omitted, "earlier revision"));
-        lines.push(Paragraph::of(text));
-    }
-    lines
+/// Adds the server's forecast for the change, and the choice. Without a forecast, all nodes get the change at once.
+pub(in crate::pages) fn add(form: HtmlForm, forecast: Option<&str>) -> HtmlForm {
+    let Some(forecast) = forecast else { return form };
+    let choices = if is_held_back(forecast) {
+        [("", "Do not retry the stop"), (RETRY, "Retry the stop, and roll out its changes too")]
+    } else {
+        [("", "Follow the rollout plan"), (NOW, "Urgent: skip waves, freezes and windows")]
+    };
+    form.block(notice(forecast)).select(FIELD, "Rollout", "", choices)
+}
+
+/// Shows a forecast.
+pub(in crate::pages) fn notice(forecast: &str) -> Notice {
+    let tone = if is_held_back(forecast) { Tone::Warning } else { Tone::Neutral };
+    Notice::new(tone, forecast.replace(ROLLOUT_NOTICE, "").trim_end())
 }
 
 /// The push options of the submitted choice.

@@ -99,11 +99,7 @@ fn wait_card(status: &RolloutStatus) -> Card {
             Phrase::link("See why no node counts", url("nodes", &[("s", &status.subcluster)]))
         }
         (RolloutPhase::Frozen, _) => {
-            let settings = url("files", &[("s", &GLOBAL), ("path", &"ecconfigd.conf")]);
-            Phrase::from("Remove ")
-                + Phrase::typed("freeze")
-                + " from "
-                + Phrase::link("global/ecconfigd.conf", settings)
+            Phrase::from("To end the freeze, run ") + Phrase::typed("eccfg unfreeze")
         }
         _ => Phrase::default(),
     };
@@ -184,7 +180,7 @@ fn stop_card(status: &RolloutStatus, stop: &RolloutStop) -> Card {
         .unwrap_or_default();
     let effect = Phrase::from("Updated nodes revert to ") + stable + ".";
     card.with(Paragraph::muted(
-        effect + " Revert the change, or retry the rollout, with or without a fix.",
+        effect + " Undo the change, or retry the rollout, with or without a fix.",
     ))
 }
 

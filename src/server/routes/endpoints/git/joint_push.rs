@@ -56,7 +56,6 @@ pub(crate) async fn post(call: Call<'_>, subcluster: Arc<Subcluster>) -> Handler
     };
 
     let reports = app.pools.pushes.acquire_for(caller).await?.run_with_permit(work).await??;
-    let reports = reports.with_notice(app, caller).await;
     let mut response = git::service_response(Service::ReceivePack, "result", full(reports));
     response.extensions_mut().insert(report_share);
     Ok(response)

@@ -34,14 +34,16 @@ async fn inspect(call: Call<'_>, query: SiteQuery) -> HandlerResult {
     };
     let revision = number("r")?;
     let global_revision = number("global_r")?;
-    let request =
+    let mut request =
         InspectionRequest { query, node: parameter(url_query, "node")?, revision, global_revision };
     app.store.get(&name)?;
     let shared = app.clone();
     let reports = app.nodes.recent().await;
     let work = move || -> Result<_, Error> {
         let nodes = known_nodes(reports.most_trusted_first(), &name);
+        let other_files = request.follow_node(&shared.store, &name, reports.most_trusted_first());
         let mut inspection = request.run(&shared.store, &name, &nodes)?.map_err(problem)?;
+        inspection.warnings.splice(..0, other_files);
         let silent = reports.silent.iter();
         inspection.warnings.extend(
             silent.map(|member| format!("server {member} did not respond; its nodes are missing")),

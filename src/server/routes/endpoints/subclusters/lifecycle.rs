@@ -27,13 +27,11 @@ pub(crate) async fn undelete(call: Call<'_>) -> HandlerResult {
 
 pub(crate) async fn copy(call: Call<'_>) -> HandlerResult {
     let Call { app, caller, subcluster, request, .. } = call;
-    let CopyRequest { to, history } = json::read(app, caller, request).await?;
-    // A copy with the history creates its destination, which the route's action does not cover.
-    if history {
-        caller.authorize(app, Action::CreateSubcluster).await?;
-    }
-    subclusters::copy(Administrator::check(app, caller)?, subcluster, to.clone(), history).await?;
-    status::respond(app, if history { StatusCode::CREATED } else { StatusCode::OK }, &to)
+    let CopyRequest { to } = json::read(app, caller, request).await?;
+    // The route's action is about the source.
+    caller.authorize(app, Action::CreateSubcluster).await?;
+    subclusters::copy(Administrator::check(app, caller)?, subcluster, to.clone()).await?;
+    status::respond(app, StatusCode::CREATED, &to)
 }
 
 pub(crate) async fn enter_conflict(call: Call<'_>) -> HandlerResult {

@@ -9,7 +9,6 @@ pub(super) mod lifecycle;
 pub(super) mod proposals;
 pub(super) mod rollout;
 pub(super) mod secrets;
-pub(super) mod selection;
 pub(super) mod status;
 mod status_query;
 

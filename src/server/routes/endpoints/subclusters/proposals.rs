@@ -1,22 +1,19 @@
 //! `/subclusters/NAME/proposals…`: changes that wait for approvals or for a time.
 
+use ecconfigd_api::Done;
 use ecconfigd_api::query::parameter;
-use ecconfigd_api::{Done, ProposalStatus};
+use ecconfigd_control::approval;
 use ecconfigd_control::subclusters::Administrator;
-use ecconfigd_control::{App, Error, approval};
 use ecconfigd_policy::access::Action;
 
 use crate::endpoints::{Call, HandlerResult};
 use crate::request::json;
 
-/// Lists the proposals or the scheduled changes of a subcluster.
-pub(crate) async fn list(
-    call: Call<'_>,
-    select: fn(&App, &str) -> Result<Vec<ProposalStatus>, Error>,
-) -> HandlerResult {
+/// Lists the proposals that await approval.
+pub(crate) async fn list(call: Call<'_>) -> HandlerResult {
     let Call { app, caller, subcluster, .. } = call;
     let worker = app.clone();
-    let read = move || select(&worker, &subcluster);
+    let read = move || approval::list(&worker, &subcluster);
     let proposals = app.pools.reads.run_for(caller, read).await??;
     Ok(json::ok(&proposals))
 }

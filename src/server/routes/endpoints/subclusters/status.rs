@@ -11,7 +11,7 @@ use ecconfigd_control::subclusters::accepted;
 use ecconfigd_control::{App, Error, unreadable};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_repository::{RUNNING, Snapshot};
+use ecconfigd_repository::Snapshot;
 use hyper::StatusCode;
 use tokio::time::sleep;
 
@@ -34,7 +34,6 @@ fn head(name: &str, snapshot: &Snapshot) -> SubclusterHead {
         name: name.to_owned(),
         revision: snapshot.head.map(|head| head.revision),
         commit: snapshot.head.map(|head| head.commit),
-        running: snapshot.get(RUNNING).map(|running| running.target),
         conflict: snapshot.overrides.conflict.is_some(),
         ..SubclusterHead::default()
     }

@@ -102,7 +102,9 @@ const TABLE: &str = "
       - - - - - - - - x  PUT     /subclusters/west/undelete
       - - - - - - x x x  POST    /subclusters/west/copy
       - - - - - - x x x  POST    /subclusters/west/commits
-      - - x x - x x x x  GET     /subclusters/west/selection
+      - - - - - - x x x  POST    /subclusters/west/preview
+      - - x x - x x x x  GET     /subclusters/west/undo
+      - - x x - x x x x  GET     /subclusters/west/effect
       - - - - - - - - x  PUT     /subclusters/west/conflict
       - - - - - - - - x  DELETE  /subclusters/west/conflict
       - - - - - - - - x  PUT     /subclusters/west/override
@@ -120,7 +122,6 @@ const TABLE: &str = "
       - - x x - x x x x  GET     /subclusters/west/proposals/a
       - - - - - - x x x  POST    /subclusters/west/proposals/a
       - - - - - - x x x  DELETE  /subclusters/west/proposals/a
-      - - x x - x x x x  GET     /subclusters/west/scheduled
 
       - - x x x x x x x  GET     /subclusters/west/recipient
       - - x x - x x x x  GET     /subclusters/west/secret-keys

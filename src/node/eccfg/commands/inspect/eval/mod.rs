@@ -3,7 +3,11 @@
 mod text;
 mod versions;
 
-use ecconfigd_api::{AcceptedCommits, Inspection};
+use std::path::Path;
+
+use ecconfigd_api::{AcceptedCommits, Inspection, NodeSample, NodeStatus};
+use ecconfigd_base::message::Message;
+use ecconfigd_client::sanitize;
 use ecconfigd_evaluate::{NodeProfile, OptionQuery};
 use ecconfigd_validation::{Files, InspectionError, SiteQuery, inspect};
 use ecconfigd_worktree::WorkingCopy;
@@ -14,12 +18,12 @@ use ecconfigd_agent::{custom_profile, ignored_variables, own_profile};
 
 use crate::Error;
 use crate::cli::args::{EvalOptions, FilesOptions, InspectionOptions};
-use crate::connection::best_effort::try_other_subcluster_of;
+use crate::connection::best_effort::{try_nodes, try_other_subcluster_of};
 use crate::history::{accepted_changes, date_of, has_time};
 use crate::output::Output;
 use crate::output::printer::CommandReport;
 use crate::session::Session;
-use crate::validate::nodes::{NO_REPORTS, reported};
+use crate::validate::nodes::{NO_REPORTS, loaded_release, reported};
 use crate::validate::{Comparison, GitClone, Part};
 
 /// Runs `eccfg eval` in this clone, or else in the node's working copy.
@@ -49,7 +53,7 @@ impl CommandReport for Inspection {
     }
 
     fn print_text(&mut self, output: Output) -> Result<(), Error> {
-        self.warnings.iter().for_each(|warning| output.warn(warning));
+        self.warnings.iter().for_each(|warning| output.warn(Message::decode(warning)));
         output.print(text::lines(self).join("\n"));
         Ok(())
     }
@@ -81,6 +85,12 @@ impl Request<'_> {
         let parts = clone.parts()?;
         let mut nodes = QueriedNodes { selected: self.options.node.clone(), ..Default::default() };
         nodes.warnings.extend(GitClone::missing_global(&parts));
+        if let Some(node) = &self.options.node {
+            nodes.warnings.insert(
+                0,
+                format!("this is about the files in this clone, which {node} may not run"),
+            );
+        }
         self.inspect(&clone.subcluster().unwrap_or_default(), parts, &[], nodes)
     }
 
@@ -98,12 +108,74 @@ impl Request<'_> {
                 accepted.extend(accepted_changes(session, &working_copy, checkout, true));
             }
         }
-        self.inspect(
-            &working_copy.own_checkout().subcluster,
-            parts,
-            &accepted,
-            self.nodes(session, &working_copy)?,
-        )
+        let name = &working_copy.own_checkout().subcluster;
+        let nodes = self.nodes(session, &working_copy)?;
+        let mut inspection = self.inspect(name, parts, &accepted, nodes)?;
+        // Without a name, a query on a node is about its own disk.
+        let names_nodes = self.options.node.is_some() || self.is_for_all || session.user.is_some();
+        if names_nodes && !self.is_committed() && !matches!(self.query, SiteQuery::Unused) {
+            let rows = try_nodes(session, &working_copy, name).unwrap_or_default();
+            // Edits are what the user is asking about. Without any, it is the node.
+            if inspection.uncommitted.is_empty()
+                && let Some(loaded) = self.as_loaded(session, &rows)
+            {
+                return Ok(loaded);
+            }
+            let warning = self.other_files(&inspection, &working_copy.paths.tree, &rows);
+            inspection.warnings.splice(..0, warning);
+        }
+        Ok(inspection)
+    }
+
+    /// The answer for the release that the named node runs. `None` if that is unknown, has edits, or is not here.
+    fn as_loaded(&self, session: &Session, rows: &[NodeStatus]) -> Option<Inspection> {
+        let node = self.options.node.as_ref()?;
+        let row = rows
+            .iter()
+            .find(|row| row.node.eq_ignore_ascii_case(node) && row.uncommitted.is_none())?;
+        let [revision, global_revision] =
+            loaded_release(row)?.map(|number| Some(number.to_string()));
+        let options = &InspectionOptions { revision, global_revision, ..self.options.clone() };
+        Request { query: self.query.clone(), options, is_for_all: false }
+            .in_working_copy(session)
+            .ok()
+    }
+
+    /// A warning unless the nodes that the answer is about are known to run the files in `directory`.
+    fn other_files(
+        &self,
+        answer: &Inspection,
+        directory: &Path,
+        rows: &[NodeStatus],
+    ) -> Option<String> {
+        let about = format!("this is about the files in {}", directory.display());
+        let evaluated = answer.revision.zip(answer.global_revision).map(<[u64; 2]>::from);
+        let differs = |row: &&NodeStatus| {
+            loaded_release(row) != evaluated
+                || row.uncommitted.is_some()
+                || !answer.uncommitted.is_empty()
+        };
+        let Some(node) = &self.options.node else {
+            let mut others = NodeSample::default();
+            rows.iter().filter(differs).for_each(|row| others.add(&row.node));
+            let names = others.describe(|name| sanitize(name.as_bytes()));
+            return (others.count > 0).then(|| format!("{about}, not about what {names} run now"));
+        };
+        let row = rows.iter().find(|row| row.node.eq_ignore_ascii_case(node));
+        let Some((row, [own, global])) = row.and_then(|row| Some((row, loaded_release(row)?)))
+        else {
+            return Some(format!("{about}, and it is not known what {node} runs"));
+        };
+        let edits = if row.uncommitted.is_some() { " and uncommitted changes" } else { "" };
+        differs(&row).then(|| {
+            Message::new(format!(
+                "{about}, but {node} runs revision {own} with global revision {global}{edits}"
+            ))
+            .hint(format!(
+                "to ask about those revisions, add `--revision {own} --global-revision {global}`"
+            ))
+            .text()
+        })
     }
 
     /// Whether the query is about revisions instead of the files on disk.
@@ -116,7 +188,7 @@ impl Request<'_> {
         if let Some(node) = &self.options.node
             && let Some(other) = try_other_subcluster_of(session, working_copy, node)
         {
-            let other = ecconfigd_client::sanitize(other.as_bytes());
+            let other = sanitize(other.as_bytes());
             return Err(Error::refused(
                 format!("node {node} belongs to subcluster {other}, and does not read these files"),
                 [&format!(
