@@ -40,11 +40,6 @@ impl SubclusterScope {
         }
     }
 
-    /// Whether this scope covers everything that `other` does.
-    pub fn includes(&self, other: &Self) -> bool {
-        self.intersection(other) == *other
-    }
-
     /// Whether the scope covers no subcluster.
     pub fn is_empty(&self) -> bool {
         matches!(self, Self::Only(names) if names.is_empty())

@@ -28,11 +28,6 @@ impl Backoff {
         delay
     }
 
-    /// The number of failures since the last [`reset`](Self::reset).
-    pub fn failures(&self) -> u32 {
-        self.failures
-    }
-
     /// Resets the delay after a success.
     pub fn reset(&mut self) {
         self.failures = 0;

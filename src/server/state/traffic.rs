@@ -18,11 +18,6 @@ const MAX_SERIES: usize = 200;
 pub struct TrafficTable(pub(crate) StateTable<Arc<TrafficSeries>>);
 
 impl TrafficTable {
-    /// Whether there is no series.
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
     /// The series of a subcluster, oldest first.
     pub fn of(&self, subcluster: &str) -> Vec<Arc<TrafficSeries>> {
         self.0.with_prefix(&format!("{subcluster}/")).map(|(_, series)| series.clone()).collect()

@@ -77,11 +77,6 @@ impl OptionScope {
     pub fn is_core(self) -> bool {
         SCOPES[self as usize].is_core
     }
-
-    /// The options and stanzas that are valid in this scope.
-    pub fn specs(self) -> impl Iterator<Item = &'static OptionSpec> {
-        SPECS.iter().filter(move |spec| spec.scopes.contains(&self))
-    }
 }
 
 /// Looks up an option or stanza by name, ignoring case.
@@ -166,6 +161,5 @@ mod tests {
             OptionScope::named("esmtp_listener").map(OptionScope::label),
             Some("ESMTP_Listener")
         );
-        assert!(OptionScope::Domain.specs().any(|spec| spec.name == "max_outbound_connections"));
     }
 }

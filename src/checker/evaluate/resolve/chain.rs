@@ -194,13 +194,6 @@ impl<'c> Chain<'c> {
         }
     }
 
-    /// The setting that takes effect, then those that it hides.
-    pub fn settings(&self, option: &str) -> Vec<Setting<'c>> {
-        let certain =
-            self.settings_by_step(OptionRule::of(option)).filter(|(step, _)| step.doubt.is_none());
-        certain.map(|(_, setting)| setting).collect()
-    }
-
     /// The settings that take effect under another reading of the manuals and have another value.
     pub fn alternatives(&self, option: &str) -> Vec<(Setting<'c>, Doubt)> {
         let mut found = self.settings_by_step(OptionRule::of(option));
@@ -238,14 +231,6 @@ impl<'c> Chain<'c> {
             others.retain(|(setting, _)| Some(setting.normalized()) != value);
         }
         others
-    }
-
-    /// The options that are set for this scope, in lower case and sorted. Those that are valid only at the top level
-    /// belong to the global scope alone.
-    pub fn options(&self) -> Vec<String> {
-        let mut names = self.possible_options();
-        names.retain(|name| self.resolve(name).setting().is_some());
-        names.into_iter().collect()
     }
 
     /// The names of the options that any node may get from these stanzas, under any reading of the manuals. A global

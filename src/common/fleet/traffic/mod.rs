@@ -52,11 +52,6 @@ impl TrafficDemand {
         Self { has_gates: has_gates || interval.is_some(), interval }
     }
 
-    /// Whether nothing is requested.
-    pub fn is_empty(&self) -> bool {
-        *self == Self::default()
-    }
-
     /// The time between the readings of `eccfg watch`.
     pub fn sample_interval(self) -> Duration {
         Duration::from_secs(self.interval.unwrap_or(u32::MAX).min(SAMPLE_INTERVAL).into())
