@@ -812,6 +812,21 @@ fn undo_of_a_fix_does_not_send_the_stopped_change_to_all_nodes() {
 }
 
 #[test]
+fn undo_is_urgent_after_a_stopped_change_was_reverted_by_hand() {
+    let site = Site::new("bake = 0");
+    let node = &site.nodes[1];
+    site.clone.push_file("a.conf", "good\n");
+    succeeds(site.run_while_pulling("rollout wait"));
+    site.clone.push_file("a.conf", "aborted\n");
+    node.ok("rollout abort");
+    site.clone.push_file("a.conf", "good\n");
+    site.clone.push_file("b.conf", "other\n");
+    succeeds(site.run_while_pulling("rollout wait"));
+    let printed = text(&node.run("undo --dry-run"));
+    assert!(!printed.contains("stopped") && !printed.contains("in waves"), "{printed}");
+}
+
+#[test]
 fn only_a_return_to_an_undone_change_follows_the_waves() {
     let site = Site::new("bake = 0");
     let node = &site.nodes[1];

@@ -97,7 +97,7 @@ impl Administrator {
         }
         let mut warnings =
             Vec::from_iter(later_global_change(&self.app, name, &selection, selector)?);
-        warnings.extend(returns_to_stopped(&self.app, &selection));
+        warnings.extend(returns_to_stopped(&self.app, &selection)?);
         if parts.iter().any(|part| part.kept.is_some()) {
             warnings.push(
                 Message::new("the settings in global/ecconfigd.conf stay as they are")

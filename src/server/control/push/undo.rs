@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use ecconfigd_api::RolloutOutcome::{Aborted, Complete, Stopped, Undone};
-use ecconfigd_api::{ChangeSelector, ErrorCode, Problem, Release, RolloutStop, UndoTarget};
+use ecconfigd_api::{
+    ChangeSelector, ErrorCode, Problem, Release, RolloutRecord, RolloutStop, UndoTarget,
+};
 use ecconfigd_base::message::Message;
 use ecconfigd_base::secret_path;
 use ecconfigd_changes::is_settings_only;
@@ -15,9 +17,10 @@ use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::Action;
 use ecconfigd_replication::Keyring;
 use ecconfigd_repository::{BOOT, SubclusterName, browse};
+use ecconfigd_settings::SETTINGS_NAME;
 
 use crate::rollouts::{history, local_status, reached_by};
-use crate::{App, Caller, Error, included};
+use crate::{App, Caller, Error};
 
 /// The fewest digits that name a change: as many as messages print.
 const MIN_ID_LENGTH: usize = 7;
@@ -101,7 +104,7 @@ fn is_urgent_by_default(
     selector: &ChangeSelector,
     selection: &ChangeSelection,
 ) -> Result<bool, Error> {
-    if selection.is_settings_only || returns_to_stopped(app, selection).is_some() {
+    if selection.is_settings_only || returns_to_stopped(app, selection)?.is_some() {
         return Ok(false);
     }
     if matches!(selector, ChangeSelector::After(_)) {
@@ -134,40 +137,60 @@ fn is_urgent_by_default(
     Ok(true)
 }
 
-/// A warning if the undo leaves a change that was stopped or undone in its rollout, and that has never been stable
-/// without the selected changes. They may be its fix, also from the other repository. Blocks.
-pub(super) fn returns_to_stopped(app: &App, selection: &ChangeSelection) -> Option<Message> {
-    let remains = |name: &str, revision| {
-        let part = selection.parts.iter().find(|part| part.subcluster == name);
-        let parent = part.and_then(|part| part.spans.last()).map(|span| span.parent);
-        let commit = parent.unwrap_or_else(|| app.log.state().value_of(name, BOOT));
-        included::contains(app, name, commit, revision)
-    };
-    let check = |part: &SelectedPart, reached: &str| {
-        let first = part.revisions().last()?;
+/// A warning if the undo leaves files of a rollout that was stopped or undone, and that have never been stable without
+/// the selected changes. Those may be their fix, also from the other repository. Blocks.
+pub(super) fn returns_to_stopped(
+    app: &App,
+    selection: &ChangeSelection,
+) -> Result<Option<Message>, Error> {
+    for part in &selection.parts {
+        let Some(first) = part.revisions().last() else { continue };
         let is_earlier = |release: Release| release.half(&part.subcluster).revision < first;
-        for record in history(app, reached) {
-            match record.outcome {
-                Complete if is_earlier(record.release) => break,
-                Stopped | Aborted | Undone if is_earlier(record.base) => {}
-                _ => continue,
-            }
-            for name in [reached, GLOBAL] {
-                let mut changed =
-                    record.base.half(name).revision + 1..=record.release.half(name).revision;
-                let Some(last) = changed.rfind(|number| remains(name, *number)) else { continue };
-                let text =
-                    format!("this returns to revision {last} of {name}, whose rollout was stopped");
-                let hint =
-                    format!("to see why, run `eccfg rollout history --subcluster {reached}`");
-                return Some(Message::new(text).hint(hint));
+        for reached in reached_by(app, &part.subcluster) {
+            for record in history(app, &reached) {
+                match record.outcome {
+                    Complete if is_earlier(record.release) => break,
+                    Stopped | Aborted | Undone if is_earlier(record.base) => {}
+                    _ => continue,
+                }
+                for name in [reached.as_str(), GLOBAL] {
+                    if let Some(last) = remaining_revision(app, selection, &record, name)? {
+                        let text = format!(
+                            "this returns to revision {last} of {name}, whose rollout was stopped"
+                        );
+                        let hint = format!(
+                            "to see why, run `eccfg rollout history --subcluster {reached}`"
+                        );
+                        return Ok(Some(Message::new(text).hint(hint)));
+                    }
+                }
             }
         }
-        None
-    };
-    selection.parts.iter().find_map(|part| {
-        reached_by(app, &part.subcluster).iter().find_map(|reached| check(part, reached))
-    })
+    }
+    Ok(None)
+}
+
+/// The last revision of a rollout in the repository `name`, unless the undo leaves its files as they were before it. The
+/// files decide, because people also revert a change by hand. Blocks.
+fn remaining_revision(
+    app: &App,
+    selection: &ChangeSelection,
+    record: &RolloutRecord,
+    name: &str,
+) -> Result<Option<u64>, Error> {
+    let subcluster = app.store.get(name)?;
+    let part = selection.parts.iter().find(|part| part.subcluster == name);
+    let first = part.and_then(|part| part.revisions().last());
+    let result = first.map_or(subcluster.head()?.revision, |first| first - 1);
+    let base = record.base.half(name).revision;
+    let last = record.release.half(name).revision.min(result);
+    if last <= base {
+        return Ok(None);
+    }
+    let remaining = browse::changed_files(&subcluster, base, result)?;
+    let mut stopped = browse::changed_files(&subcluster, base, last)?;
+    stopped.retain(|path| name != GLOBAL || path != SETTINGS_NAME);
+    Ok(stopped.iter().any(|path| remaining.contains(path)).then_some(last))
 }
 
 fn is_stable_everywhere(app: &App, part: &SelectedPart) -> bool {
