@@ -396,12 +396,6 @@ impl fmt::Debug for Setting<'_> {
     }
 }
 
-impl fmt::Debug for SettingValue<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "SettingValue(at {})", self.location())
-    }
-}
-
 impl fmt::Debug for Gap<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Gap({self})")

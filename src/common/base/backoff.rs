@@ -27,11 +27,6 @@ impl Backoff {
         self.failures = self.failures.saturating_add(1);
         delay
     }
-
-    /// Resets the delay after a success.
-    pub fn reset(&mut self) {
-        self.failures = 0;
-    }
 }
 
 #[cfg(test)]
@@ -39,11 +34,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn delay_doubles_up_to_the_limit_and_restarts_after_a_reset() {
+    fn delay_doubles_up_to_the_limit() {
         let mut backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(5));
         assert_eq!([(); 5].map(|()| backoff.next_delay().as_secs()), [1, 2, 4, 5, 5]);
         assert_eq!(backoff.delay(u32::MAX).as_secs(), 5);
-        backoff.reset();
-        assert_eq!(backoff.next_delay().as_secs(), 1);
     }
 }

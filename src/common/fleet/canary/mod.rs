@@ -57,12 +57,6 @@ impl GateThresholds {
     pub const DEFAULT: Self = Self { rejected: 10, deferred: 5, failed: 5, min_messages: 50 };
 }
 
-impl Default for GateThresholds {
-    fn default() -> Self {
-        Self::DEFAULT
-    }
-}
-
 /// Evaluates the gates `rejected`, `deferred`, `failed`, `received`, `delivered`, `backlog` and `unaccounted`, in this
 /// order.
 ///

@@ -307,12 +307,6 @@ fn insert_rows(rows: &mut BTreeMap<(String, String), Row>, newer: Vec<Row>) {
     }
 }
 
-impl std::fmt::Debug for StateStore {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("StateStore").field(&self.current.load()).finish()
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use ecconfigd_accounts::{AccountEdit, AccountId, Rights, StoredAccount};

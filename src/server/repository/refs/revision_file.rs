@@ -16,18 +16,13 @@ use crate::segments;
 const ID: usize = 20;
 const RECORD: usize = ID + 4;
 
+#[derive(Debug)]
 pub(super) struct RevisionFile {
     path: PathBuf,
     /// The number of records that are known to be in the file.
     saved: usize,
     /// The running checksum of those records.
     checksum: Crc,
-}
-
-impl std::fmt::Debug for RevisionFile {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "RevisionFile({})", self.path.display())
-    }
 }
 
 impl RevisionFile {
