@@ -9,7 +9,7 @@ use hyper::{Method, StatusCode};
 
 use crate::http::request::{HttpRequest, RequestContent, percent_encode};
 use crate::http::response::HttpResponse;
-use crate::limits::QUICK_RESPONSE_TIMEOUT;
+use crate::limits::POLL_RESPONSE_TIMEOUT;
 use crate::remote::read_json;
 use crate::{Error, RedactedReport, Remote};
 
@@ -156,7 +156,7 @@ impl HeadsQuery<'_> {
             headers: if body.is_empty() { &[] } else { &[("content-type", "application/json")] },
             content: RequestContent::Memory(body.into()),
             if_none_match: self.etag.map(str::to_owned),
-            response_timeout: self.wait + QUICK_RESPONSE_TIMEOUT,
+            response_timeout: self.wait + POLL_RESPONSE_TIMEOUT,
             is_idempotent: self.wait.is_zero(),
             ..HttpRequest::get(self.path())
         }

@@ -12,6 +12,9 @@ pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
 pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time to first byte for requests that the server handles from memory.
 pub(crate) const QUICK_RESPONSE_TIMEOUT: Duration = IDLE_TIMEOUT;
+/// Time to first byte for a poll, after its wait. It is short because a node on a timer polls between its health
+/// checks, so a server that goes silent delays a revert.
+pub(crate) const POLL_RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time to first byte for expensive requests. The server may queue one for a minute, and then has to pack objects or
 /// write to disk.
 pub(crate) const SLOW_RESPONSE_TIMEOUT: Duration = Duration::from_secs(180);
