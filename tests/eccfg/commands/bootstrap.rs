@@ -237,39 +237,18 @@ fn symlinked_working_copy_remains_a_symlink() {
 }
 
 #[test]
-fn listed_server_that_was_never_started_gets_instructions_to_join() {
+fn listed_machine_with_a_server_becomes_only_a_node() {
     let server = Server::start();
-    let global = server.git().clone_of("global");
-    let list = "msgc_server {\n  peers = [\n    cm1.example.com = \"192.0.2.1\"\n  ]\n}\n";
-    global.push_file("msgc_server.conf", list);
-    for (name, is_listed) in [("CM1", true), ("mta1", false)] {
-        let machine = Machine::new(&server);
-        machine.write_etc("cluster.boot", &format!("cluster_name=default\nnode_name={name}\n"));
-        let printed = machine.bootstrap("");
-        assert_eq!(
-            printed.contains("its ecconfigd has never been started"),
-            is_listed,
-            "{name}: {printed}"
-        );
-        assert_eq!(
-            printed.contains(&format!("eccfg join {}", machine.server)),
-            is_listed,
-            "{printed}"
-        );
-    }
-}
-
-#[test]
-fn server_remains_standalone_if_the_account_may_not_admit_it() {
-    let server = Server::start();
+    let list = "msgc_server {\n  peers = [\n    mta1 = \"192.0.2.1\"\n  ]\n}\n";
+    server.git().clone_of("global").push_file("msgc_server.conf", list);
     let local_server = Server::start();
     let machine = Machine::new(&server);
+    machine.write_etc("cluster.boot", "cluster_name=default\nnode_name=mta1\n");
     let layout = ecconfigd_base::layout::Layout::new(&machine.root);
     fs::create_dir_all(layout.certificates()).unwrap();
     fs::copy(local_server.certificate(), layout.certificates().join("server.crt")).unwrap();
-    let printed = machine.bootstrap(&format!("-u ecuser -p {}", server.password("ecuser")));
-    assert!(printed.contains("remains standalone: permission denied for ecuser"), "{printed}");
-    assert!(printed.contains(&format!("run `eccfg join {}`", machine.server)), "{printed}");
+    let printed = machine.bootstrap("");
+    assert!(!printed.contains("ecconfigd was admitted") && !printed.contains("join"), "{printed}");
     assert!(machine.has("default/ecelerity.conf") && !layout.introduction().exists());
 }
 

@@ -156,9 +156,6 @@ pub struct BootstrapResult {
     /// Set once the working copy exists.
     #[serde(flatten)]
     pub node: Option<BootstrappedNode>,
-    /// True if this command has admitted this machine's server to the cluster.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub restart_required: bool,
 }
 
 /// A node that has a working copy.

@@ -169,7 +169,7 @@ pub enum EccfgCommand {
     /// Add this machine's ecconfigd to a cluster.
     ///
     /// Requires an administrator's password. This machine's name and address must be listed in
-    /// global/msgc_server.conf (or mbus.conf). `eccfg bootstrap --clustername NAME` joins the cluster too.
+    /// global/msgc_server.conf (or mbus.conf).
     #[command(after_help = examples(&["eccfg join --username admin scmgr"]))]
     Join(JoinOptions),
     /// Update the working copy to the latest revision.

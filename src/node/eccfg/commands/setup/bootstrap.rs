@@ -18,7 +18,7 @@ use ecconfigd_worktree::{
 
 use super::enrollment::{Enrollment, prepare_registration};
 use super::register::is_registered_as;
-use super::{cluster_boot_file, found_files, join};
+use super::{cluster_boot_file, found_files};
 use crate::Error;
 use crate::cli::args::BootstrapOptions;
 use crate::cli::caller_files::CallerFiles;
@@ -138,11 +138,7 @@ fn set_up_node(
     if found.is_some() {
         found_files::explain(session, &working_copy)?;
     }
-    if options.singlenode || enrollment.has_token {
-        Ok(())
-    } else {
-        join::after_bootstrap(session, &mut enrollment.remote, result)
-    }
+    Ok(())
 }
 
 fn write_cluster_boot(

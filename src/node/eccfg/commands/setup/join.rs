@@ -1,17 +1,16 @@
 //! `eccfg join`: adds this machine's ecconfigd to a cluster.
 
-use std::fs::{self, DirBuilder, File};
+use std::fs::{DirBuilder, File};
 use std::os::unix::fs::DirBuilderExt;
 
-use ecconfigd_api::output::{BootstrapResult, JoinResult};
+use ecconfigd_api::output::JoinResult;
 use ecconfigd_api::{AdmitRequest, MemberList};
 use ecconfigd_base::files;
 use ecconfigd_base::message::Message;
 use ecconfigd_base::state_format::{self, OLDEST_FORMAT, newest_format};
-use ecconfigd_client::{self as client, Remote};
-use ecconfigd_momentum::{Address, is_same_node, peers};
+use ecconfigd_client::Remote;
+use ecconfigd_momentum::Address;
 use ecconfigd_tls::{self as tls, KeyId};
-use ecconfigd_worktree::GLOBAL;
 use hyper::Method;
 use serde_json::Value;
 
@@ -73,47 +72,6 @@ fn ensure_not_active_member(remote: &mut Remote, name: &str, key: KeyId) -> Resu
     }
 }
 
-/// Joins the cluster at the end of `eccfg bootstrap`, unless this machine has no ecconfigd or is already a member.
-pub fn after_bootstrap(
-    session: &Session,
-    remote: &mut Remote,
-    result: &mut BootstrapResult,
-) -> Result<(), Error> {
-    let Some(key) = own_key(session)? else {
-        if is_configured_server(session)? {
-            session.output.info(format_args!(
-                "This machine is listed as a server of the cluster, but its ecconfigd has never been \
-                 started.\n\
-                 To add it, run `systemctl start ecconfigd` and then `eccfg join {}` as an administrator.",
-                remote.address(),
-            ));
-        }
-        return Ok(());
-    };
-    if session.layout.introduction().exists() || !is_other_server(remote, key)? {
-        return Ok(());
-    }
-    match join(session, remote, key) {
-        // The checkout has succeeded, and bootstrapping does not require an account that can admit servers.
-        Err(Error::Remote(
-            reason @ (client::Error::Authentication(_) | client::Error::Rejected(_)),
-        )) => {
-            session.output.info(format_args!(
-                "This machine's ecconfigd remains standalone: {reason}.\n\
-                 To add it to the cluster, run `eccfg join {}` as an administrator.",
-                remote.address(),
-            ));
-            Ok(())
-        }
-        Err(error) => Err(error),
-        Ok(()) => {
-            result.local.changed.mark();
-            result.restart_required = true;
-            Ok(())
-        }
-    }
-}
-
 /// The key of this machine's ecconfigd, or `None` if it has no certificate yet.
 fn own_key(session: &Session) -> Result<Option<KeyId>, Error> {
     let directory = session.layout.certificates();
@@ -137,16 +95,6 @@ fn own_name(session: &Session) -> Result<String, Error> {
     let boot = session.cluster_boot()?;
     let name = boot.and_then(|boot| boot.node_name).unwrap_or_else(|| host.into_owned());
     Ok(name.to_ascii_lowercase())
-}
-
-/// Whether the checked-out configuration lists this machine as a server. An invalid file counts as empty, and the
-/// servers report its errors.
-fn is_configured_server(session: &Session) -> Result<bool, Error> {
-    let global = session.paths()?.tree.join(GLOBAL);
-    let [msgc_server, mbus] = peers::FILES.map(|name| fs::read(global.join(name)).ok());
-    let peers = peers::from_files(msgc_server.as_deref(), mbus.as_deref()).unwrap_or_default();
-    let name = own_name(session)?;
-    Ok(peers.iter().any(|peer| is_same_node(&peer.name.to_ascii_lowercase(), &name)))
 }
 
 /// Requests an introduction from the cluster and stores it for this machine's ecconfigd to read at its next start.
