@@ -16,6 +16,7 @@ head = json.loads(os.environ["HEAD"])
 
 for service in "upload", "receive":
     schemathesis.serializer.alias(f"application/x-git-{service}-pack-request", "application/octet-stream")
+schemathesis.serializer.alias("application/x-ecconfigd-joint-push-request", "application/octet-stream")
 
 
 def operation_id(case):
@@ -44,8 +45,6 @@ def before_call(context, case, kwargs):
         case.body["other"] = NAMES["subcluster"]
     if operation_id(case) == "readSecrets" and is_example:
         case.body["paths"] = []
-    if operation_id(case) == "selectChanges" and is_example:
-        case.query = {"revision": head["revision"]}
     if isinstance(case.body, dict):
         for field in "commit", "other_commit":
             if re.fullmatch("[0-9a-f]{40}", str(case.body.get(field))):

@@ -23,7 +23,7 @@ LOCKS_OUT = "changeOwnPassword"
 # These need another server, a node's key, a second approver, an old key or a git client, and schemathesis skips the
 # document's own URL. Every other operation must succeed at least once, or its response was never validated.
 MAY_NEVER_SUCCEED = {"admitMember", "removeMember", "pinLeader", "unpinLeader", "registerNodeKey", "approveProposal",
-                     "destroySecretKey", "undeleteSubcluster", "gitFetch", "gitPush", "getOpenApi"}
+                     "destroySecretKey", "undeleteSubcluster", "gitFetch", "gitPush", "previewPush", "getOpenApi"}
 # The server answers a method that it does not know with 501, as HTTP requires.
 CONFIG = '[phases.coverage]\nunexpected-methods = ["GET", "PUT", "POST", "DELETE", "PATCH", "OPTIONS"]\n'
 
