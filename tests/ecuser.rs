@@ -215,6 +215,58 @@ mod node {
         );
     }
 
+    /// The impostor does not know the password, so exit code 5 (untrusted) shows that it was not sent.
+    #[test]
+    fn password_goes_only_to_servers_that_root_has_verified() {
+        assert_no_escalation(
+            r#"
+            cd /
+            "$sbin/ecconfigd" --root /srv/real --listen 127.0.0.1:2999 2>/dev/null & server=$!
+            as_ecuser "$sbin/ecconfigd" --listen 127.0.0.1:2027 2>/dev/null &
+            real=/srv/real/var/ecconfigd
+            until "$sbin/ecconfigd" ping && "$sbin/ecconfigd" --root /srv/real ping --listen 127.0.0.1:2999; do sleep 0.1; done
+            key_of() {
+                echo "sha256//$(openssl x509 -noout -pubkey -in "$1/apache/server.crt" |
+                    openssl pkey -pubin -outform der | openssl dgst -sha256 -binary | base64)"
+            }
+            ECCFG_PASSWORD=$(sed -n 's/^admin //p' $real/initial-passwords)
+            export ECCFG_PASSWORD ECCFG_USERNAME=admin
+            "$bin/eccfg" bootstrap --node-name mta1 --fingerprint "$(key_of $real)" 127.0.0.1:2999
+            test "$(stat -c %U:%a /etc/eccfg /etc/eccfg/trust | xargs)" = 'root:755 root:644'
+            as other "$bin/eccfg" account list
+
+            untrusted() { # COMMAND…
+                code=0 && "$@" </dev/null || code=$?
+                test $code = 5
+            }
+            is_not_sent() {
+                untrusted "$bin/eccfg" account list
+                untrusted as other "$bin/eccfg" account list
+                untrusted as other "$bin/eccfg" --server localhost account list
+                untrusted "$bin/eccfg" trust localhost
+                untrusted "$bin/eccfg" relocate localhost
+            }
+            plant() { # FILE
+                as_ecuser tee -a "$1" >/dev/null
+            }
+            impostor="$(key_of /var/ecconfigd) localhost:2027"
+            echo repo=local,auto | plant "$etc/cluster.boot"
+            kill $server && wait $server
+            is_not_sent
+            echo "$impostor" | plant "$etc/.eccfg/trust"
+            is_not_sent
+            cat /var/ecconfigd/apache/server.crt | plant "$etc/.eccfg/ca.pem"
+            is_not_sent
+
+            # With a copy of the real certificate, ecuser's host poses as a member that lists the impostor.
+            rm "$etc/.eccfg/ca.pem"
+            echo "{\"members\": [{\"key\": \"${impostor% *}\", \"address\": \"localhost:2027\"},
+                {\"key\": \"$(key_of $real)\", \"address\": \"127.0.0.1:2999\"}]}" | plant /var/ecconfigd/cluster-members
+            cat $real/apache/server.crt >/var/ecconfigd/apache/server.crt
+            is_not_sent"#,
+        );
+    }
+
     #[test]
     fn state_saved_by_root_belongs_to_ecuser() {
         assert_no_escalation(

@@ -264,12 +264,21 @@ fn login_works_on_the_other_members() {
         command.arg("--root").arg(home.path()).args(line.split(' '));
         command.env_clear().env("HOME", "/home").output().unwrap()
     };
-    let password = &machines.password;
+    let password = machines.password.clone();
     let address = &first.address;
     succeeds(eccfg(&format!("login -u admin -p {password} --fingerprint {fingerprint} {address}")));
     (0..3).for_each(|number| machines.catch_up(number));
     machines.kill(0);
     eventually("another member responds", || eccfg("subcluster clusters").status.success());
+
+    // Removing the member takes away the only key that the login has pinned.
+    machines.leader();
+    machines.list(&[1, 2]);
+    machines.wait_for_members(1..3);
+    eventually("the key is dropped", || {
+        text(&eccfg("subcluster clusters")).contains("no longer trusting")
+    });
+    succeeds(eccfg(&format!("-u admin -p {password} subcluster clusters")));
 }
 
 #[test]

@@ -7,7 +7,6 @@ use std::sync::mpsc::channel;
 
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::message::ToMessage;
-use ecconfigd_client::trust::{ServerVerification, TrustStore};
 use ecconfigd_eccfg::password::{load_service_credentials, store_service_password};
 use headers::authorization::Credentials;
 use tempfile::TempDir;
@@ -22,9 +21,9 @@ pub fn installation(fake: &FakeServer) -> TempDir {
     let dir = scratch_dir();
     let layout = Layout::new(dir.path());
     fs::create_dir_all(layout.etc()).unwrap();
-    let mut trust = TrustStore::empty();
-    trust.accept(&fake.address, ServerVerification::Fingerprint(fake.certificate)).unwrap();
-    trust.save(&layout).unwrap();
+    let address = fake.address.to_string();
+    let fingerprint = fake.certificate.to_string();
+    succeeds(eccfg(&dir, &["trust", "--fingerprint", &fingerprint, &address]).output().unwrap());
     let boot = format!("cluster_name=default\nrepo={}\n", fake.address);
     fs::write(layout.cluster_boot(), boot).unwrap();
     dir

@@ -18,7 +18,6 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 
 use crate::fake_server::{FakeServer, json};
-use crate::fixture::machine::Machine;
 use crate::fixture::node::{Node, address};
 use crate::fixture::{Server, eventually, scratch_dir, succeeds};
 
@@ -35,19 +34,17 @@ fn connect(address: &Address, trust: &TrustStore) -> Result<Remote, Error> {
 /// Tries to accept a server with this verification and returns the expected error.
 #[track_caller]
 fn not_accepted(server: &Server, verification: ServerVerification<'_>) -> Error {
-    let mut trust = TrustStore::empty();
-    let error = trust.accept(&address(server), verification).unwrap_err();
-    assert!(trust.is_empty());
-    error
+    TrustStore::verify(&address(server), verification).unwrap_err()
 }
 
 #[test]
 fn server_is_accepted_by_a_given_fingerprint() {
     let server = Server::start();
-    let mut trust = TrustStore::empty();
-    trust
-        .accept(&address(&server), ServerVerification::Fingerprint(server_fingerprint(&server)))
-        .unwrap();
+    let trust = TrustStore::verify(
+        &address(&server),
+        ServerVerification::Fingerprint(server_fingerprint(&server)),
+    )
+    .unwrap();
     let remote = connect(&address(&server), &trust).unwrap();
     assert_eq!(remote.fingerprint(), server_fingerprint(&server));
     let other = Server::start();
@@ -69,8 +66,8 @@ fn server_is_accepted_only_if_the_user_confirms() {
     let error = not_accepted(&server, ServerVerification::Prompt(&mut decline));
     assert!(error.to_string().contains("was not accepted"), "{error}");
     assert_eq!(prompts, [(address(&server), server_fingerprint(&server))]);
-    let mut trust = TrustStore::empty();
-    trust.accept(&address(&server), ServerVerification::Prompt(&mut |_, _| true)).unwrap();
+    let trust = TrustStore::verify(&address(&server), ServerVerification::Prompt(&mut |_, _| true))
+        .unwrap();
     connect(&address(&server), &trust).unwrap();
     // No request was sent to the server before it was trusted.
     assert!(!server.log().contains("GET"));
@@ -81,30 +78,28 @@ fn local_server_is_accepted_by_its_certificate_file() {
     let server = Server::start();
     let other = Server::start();
     let here = Layout::new(&server.root);
-    TrustStore::empty().accept(&address(&server), ServerVerification::LocalServer(&here)).unwrap();
+    TrustStore::verify(&address(&server), ServerVerification::LocalServer(&here)).unwrap();
     let error = not_accepted(&other, ServerVerification::LocalServer(&here));
     assert!(error.to_string().contains("apache/server.crt"), "{error}");
 }
 
 #[test]
-fn local_server_is_trusted_even_after_bootstrapping_from_another() {
-    let first = Server::start();
-    let own = Server::start();
-    let machine = Machine::of(&first);
-    assert!(
-        own.ecconfigd(
-            &["passwd", "--create", "--force", "admin"],
-            &format!("{}\n", machine.password)
-        )
-        .status
-        .success()
-    );
-    machine.write_etc("cluster.boot", &format!("cluster_name=default\nrepo={}\n", own.address));
-    machine.fails(5, "subcluster master");
-    let here = Layout::new(&machine.root).certificates();
-    fs::create_dir_all(&here).unwrap();
-    fs::copy(own.certificate(), here.join("server.crt")).unwrap();
-    machine.ok("subcluster master");
+fn new_key_of_a_server_needs_no_step_on_its_own_host() {
+    let mut server = Server::start();
+    let address = server.address.to_string();
+    let root = server.root.clone();
+    let password = server.password("admin");
+    let eccfg = |arguments: &[&str]| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_eccfg"));
+        command.arg("--root").arg(&root).args(["--username", "admin"]).args(arguments);
+        succeeds(command.env("ECCFG_PASSWORD", &password).output().unwrap());
+    };
+    eccfg(&["bootstrap", &address]);
+    server.kill();
+    renew(&server, &["--new-key"]);
+    let arguments = vec!["--listen".into(), address];
+    let _server = server.start_again(crate::fixture::Options { arguments, ..Default::default() });
+    eccfg(&["subcluster", "master"]);
 }
 
 #[test]
@@ -129,7 +124,7 @@ fn untrusted_key_is_rejected_with_causes_and_hints() {
 #[test]
 fn server_without_the_key_for_its_certificate_is_rejected() {
     let server = Server::start();
-    let mut trust = Node::of(&server).trust;
+    let trust = Node::of(&server).trust;
     let certificate = CertificateDer::from_pem_file(server.certificate()).unwrap();
     for algorithm in [&rcgen::PKCS_ECDSA_P256_SHA256, &rcgen::PKCS_ECDSA_P384_SHA384] {
         let impostor =
@@ -137,9 +132,9 @@ fn server_without_the_key_for_its_certificate_is_rejected() {
         let error = connect(&impostor.address, &trust).err().unwrap();
         assert!(matches!(&error, Error::Certificate(_)), "{error}");
         assert!(error.to_string().contains("cannot prove that it has the key"), "{error}");
-        let error = trust
-            .accept(&impostor.address, ServerVerification::Prompt(&mut |_, _| true))
-            .unwrap_err();
+        let error =
+            TrustStore::verify(&impostor.address, ServerVerification::Prompt(&mut |_, _| true))
+                .unwrap_err();
         assert!(matches!(&error, Error::Certificate(_)), "{error}");
         assert_eq!(impostor.requests(), [""; 0]);
     }
@@ -182,9 +177,13 @@ fn several_pinned_keys_are_saved_and_loaded() {
     assert!(TrustStore::load(&layout).unwrap().is_empty());
     for server in [&one, &two] {
         let mut trust = TrustStore::load(&layout).unwrap();
-        trust
-            .accept(&address(server), ServerVerification::Fingerprint(server_fingerprint(server)))
-            .unwrap();
+        trust.add(
+            TrustStore::verify(
+                &address(server),
+                ServerVerification::Fingerprint(server_fingerprint(server)),
+            )
+            .unwrap(),
+        );
         trust.save(&layout).unwrap();
     }
     let trust = TrustStore::load(&layout).unwrap();
@@ -245,13 +244,11 @@ fn ca_accepts_only_valid_certificates_that_it_signed() {
     fs::create_dir_all(layout.etc()).unwrap();
     let file = dir.path().join("ours.pem");
     fs::write(&file, &authority.pem).unwrap();
-    let mut trust = TrustStore::empty();
-    trust
-        .accept(
-            &good.address,
-            ServerVerification::Authorities(TrustStore::from_ca_file(&file).unwrap()),
-        )
-        .unwrap();
+    let trust = TrustStore::verify(
+        &good.address,
+        ServerVerification::Authorities(TrustStore::from_ca_file(&file).unwrap()),
+    )
+    .unwrap();
     trust.save(&layout).unwrap();
     let trust = TrustStore::load(&layout).unwrap();
     let mut remote = connect(&good.address, &trust).unwrap();
@@ -287,16 +284,23 @@ fn pins_and_cas_replace_each_other() {
     };
     for _ in 0..2 {
         let mut trust = TrustStore::load(&layout).unwrap();
-        trust.accept(&pinned.address, ServerVerification::Fingerprint(pinned.certificate)).unwrap();
+        trust.add(
+            TrustStore::verify(
+                &pinned.address,
+                ServerVerification::Fingerprint(pinned.certificate),
+            )
+            .unwrap(),
+        );
         trust.save(&layout).unwrap();
         assert!(is_trusted(&pinned) && !is_trusted(&ca_signed));
         let mut trust = TrustStore::load(&layout).unwrap();
-        trust
-            .accept(
+        trust.add(
+            TrustStore::verify(
                 &ca_signed.address,
                 ServerVerification::Authorities(TrustStore::from_ca_file(&file).unwrap()),
             )
-            .unwrap();
+            .unwrap(),
+        );
         trust.save(&layout).unwrap();
         assert!(!is_trusted(&pinned) && is_trusted(&ca_signed));
     }

@@ -6,6 +6,10 @@ set -eu
 # shellcheck disable=SC2153 # the test sets both in the environment
 exec {programs}<"$PROGRAMS" {sources}<"$SOURCES"
 mount -t tmpfs -o mode=0755 none /srv
+# eccfg writes to /etc.
+cp -a /etc /srv/host-etc
+rm -rf /srv/host-etc/eccfg
+mount --bind /srv/host-etc /etc
 for file in passwd group; do
     grep -v '^ecuser:\|^other:' "/etc/$file" >"/srv/$file"
     case $file in

@@ -185,6 +185,11 @@ impl Layout {
         if self.is_personal { self.root.clone() } else { self.etc().join(".eccfg") }
     }
 
+    /// The servers that may receive a person's password on this node: `/etc/eccfg/trust`.
+    pub fn root_trust(&self) -> PathBuf {
+        self.root.join("etc/eccfg/trust")
+    }
+
     /// Product-wide environment variables, such as `EXTRA_ARGS`: `/opt/msys/ecelerity/etc/environment`.
     pub fn environment(&self) -> PathBuf {
         self.etc().join("environment")

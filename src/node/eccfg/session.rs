@@ -1,10 +1,13 @@
 //! State shared by all commands: paths, node settings and output.
 
+use std::cell::OnceCell;
+use std::fs::File;
 use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 
 use ecconfigd_agent::{AgentState, Context, NodeEnvironment, lock};
 use ecconfigd_base::layout::Layout;
+use ecconfigd_client::trust::TrustStore;
 use ecconfigd_momentum::ClusterBoot;
 use ecconfigd_tls::NodePrivateKey;
 use ecconfigd_worktree::{WorkingCopy, WorkingCopyLock, WorkingCopyPaths};
@@ -15,6 +18,7 @@ use crate::cli::args::GlobalOptions;
 use crate::cli::requirement::Requirement;
 use crate::connection::ImpairmentWarning;
 use crate::login::LoginCache;
+use crate::login::privileges::is_service_user;
 use crate::login::shared_file::NewSharedFile;
 use crate::output::Output;
 use crate::user::{BOOTSTRAP_HINT, LOGIN_HINT, UserContext};
@@ -32,6 +36,12 @@ pub struct Session {
     pub presented_key: Option<NodePrivateKey>,
     /// Set if root has started eccfg on a machine without a cluster.boot.
     pub new_cluster_boot: Option<NewSharedFile>,
+    /// Root's list of servers, if the caller can write it.
+    pub root_trust: Option<File>,
+    /// Whether the caller, as opposed to this process, is the user that writes the node's files.
+    pub is_service_user: bool,
+    /// The server that this command has verified, and the only one that it then connects to.
+    pub verified_server: OnceCell<TrustStore>,
     pub login: LoginCache,
     pub impairment_warning: ImpairmentWarning,
     environment: NodeEnvironment,
@@ -71,6 +81,9 @@ impl Session {
             temporary_checkout: None,
             presented_key: None,
             new_cluster_boot: None,
+            root_trust: None,
+            is_service_user: is_service_user(),
+            verified_server: OnceCell::new(),
             login: LoginCache::default(),
             impairment_warning: ImpairmentWarning::default(),
             environment: NodeEnvironment::default(),

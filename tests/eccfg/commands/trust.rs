@@ -1,6 +1,7 @@
 //! `eccfg trust`.
 
-use std::fs;
+use std::net::{TcpListener, TcpStream};
+use std::{fs, io, iter, thread};
 
 use crate::fixture::machine::Machine;
 use crate::fixture::{Options, Server};
@@ -52,6 +53,32 @@ fn key_that_was_pinned_under_another_name_is_replaced() {
     replacement.kill();
     let _impostor = stolen.start_again(same_address());
     machine.fails(5, "pull");
+}
+
+#[test]
+fn verified_key_is_the_only_one_that_a_command_talks_to() {
+    let stolen = Server::start();
+    let real = Server::start();
+    let machine = Machine::of(&stolen);
+    let fingerprint = Machine::new(&real).fingerprint;
+    // The attacker passes the verification on to the real server, and takes the later connections.
+    let relay = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = relay.local_addr().unwrap();
+    let targets = iter::once(real.address).chain(iter::repeat(stolen.address));
+    thread::spawn(move || {
+        for (client, target) in relay.incoming().flatten().zip(targets) {
+            let server = TcpStream::connect(target).unwrap();
+            let upstream = (client.try_clone().unwrap(), server.try_clone().unwrap());
+            for (mut from, mut to) in [upstream, (server, client)] {
+                thread::spawn(move || io::copy(&mut from, &mut to));
+            }
+        }
+    });
+
+    let printed = machine.fails(5, &format!("relocate --fingerprint {fingerprint} {address}"));
+
+    assert!(printed.contains("untrusted key"), "{printed}");
+    machine.ok("pull");
 }
 
 #[test]

@@ -66,8 +66,8 @@ impl KnownMembers {
     }
 
     /// The learned keys to trust in addition to the pinned ones.
-    pub fn trusted_keys(&self) -> impl Iterator<Item = KeyId> {
-        self.keys().filter(|_| !self.is_distrusted)
+    pub fn trusted_keys(&self) -> impl Iterator<Item = (KeyId, Option<Address>)> {
+        self.entries().filter(|_| !self.is_distrusted)
     }
 
     fn keys(&self) -> impl Iterator<Item = KeyId> {
@@ -75,10 +75,7 @@ impl KnownMembers {
     }
 
     fn entries(&self) -> impl Iterator<Item = (KeyId, Option<Address>)> {
-        self.standalone.as_ref().unwrap_or(&self.list).split(',').filter_map(|entry| {
-            let mut words = entry.split_whitespace();
-            Some((words.next()?.parse().ok()?, words.next().and_then(|word| word.parse().ok())))
-        })
+        listed_members(self.standalone.as_ref().unwrap_or(&self.list))
     }
 
     fn origin_key(&self) -> Option<KeyId> {
@@ -156,6 +153,14 @@ impl KnownMembers {
     pub fn distrust(&mut self) {
         self.is_distrusted = self.entries().count() > 0;
     }
+}
+
+/// The keys and addresses in a [`member_list`]. Invalid entries are skipped.
+pub fn listed_members(list: &str) -> impl Iterator<Item = (KeyId, Option<Address>)> {
+    list.split(',').filter_map(|entry| {
+        let mut words = entry.split_whitespace();
+        Some((words.next()?.parse().ok()?, words.next().and_then(|word| word.parse().ok())))
+    })
 }
 
 #[cfg(test)]

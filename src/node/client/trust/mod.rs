@@ -3,6 +3,7 @@
 
 mod error;
 mod members;
+mod root;
 mod verification;
 
 use std::fs;
@@ -18,7 +19,8 @@ use crate::state_directory::{self, write_error};
 use crate::{Error, LocalError};
 
 pub use self::error::{TrustCommand, TrustError};
-pub use self::members::KnownMembers;
+pub use self::members::{KnownMembers, listed_members};
+pub use self::root::{RootTrust, local_private_key};
 pub use self::verification::ServerVerification;
 
 /// Prints the fingerprint of the server's certificate, when run on the server.
@@ -60,17 +62,51 @@ impl TrustStore {
         pins.iter().find(|pin| pin.address == *address).map(|pin| pin.key)
     }
 
-    /// Also trusts the key of the local ecconfigd, if there is one. Anyone who can use that key already controls this
-    /// machine.
-    pub fn with_local_server(self, layout: &Layout) -> Self {
-        match (self, tls::key_of(&layout.certificates())) {
-            (Self::Keys(mut pins), Ok(key)) => {
-                let address = Address { host: "localhost".into(), port: None }.with_default_port();
-                pins.push(PinnedKey { key, address });
-                Self::Keys(pins)
-            }
-            (other, _) => other,
+    /// Whether a server with this key may be trusted. With CAs, that depends only on its certificate.
+    pub fn accepts(&self, key: KeyId) -> bool {
+        match self {
+            Self::Keys(pins) => pins.iter().any(|pin| pin.key == key),
+            Self::Authorities(_) => true,
         }
+    }
+
+    /// Adds verified servers. A key replaces the one that is pinned for its address, and keys and CAs replace each other.
+    pub fn add(&mut self, verified: Self) {
+        match (self, verified) {
+            (Self::Keys(pins), Self::Keys(added)) => {
+                for new in added {
+                    pins.retain(|pin| pin.key != new.key && pin.address != new.address);
+                    pins.push(new);
+                }
+            }
+            (own, verified) => *own = verified,
+        }
+    }
+
+    /// Drops the keys that `other` does not accept.
+    pub fn limited_to(mut self, other: &Self) -> Self {
+        if let Self::Keys(pins) = &mut self {
+            pins.retain(|pin| other.accepts(pin.key));
+        }
+        self
+    }
+
+    /// Also trusts the key of the local ecconfigd, if there is one.
+    pub fn with_local_server(self, layout: &Layout) -> Self {
+        self.with_keys(tls::key_of(&layout.certificates()).ok().map(|key| (key, None)))
+    }
+
+    /// Also trusts these keys, unless CAs are in use.
+    pub fn with_keys(mut self, keys: impl IntoIterator<Item = (KeyId, Option<Address>)>) -> Self {
+        for (key, address) in keys {
+            if !self.accepts(key)
+                && let Self::Keys(pins) = &mut self
+            {
+                let address = address.unwrap_or(Address { host: "localhost".into(), port: None });
+                pins.push(PinnedKey { key, address: address.with_default_port() });
+            }
+        }
+        self
     }
 
     /// The TLS settings for connections to trusted servers.
@@ -78,18 +114,8 @@ impl TrustStore {
     /// # Errors
     /// [`Error::Certificate`] if the CA certificates are invalid.
     pub fn client_config(&self) -> Result<ClientConfig, Error> {
-        self.client_config_with(&KnownMembers::default())
-    }
-
-    /// Like [`Self::client_config`], but also trusts these members' keys, unless CAs are in use.
-    ///
-    /// # Errors
-    /// Same as [`TrustStore::client_config`].
-    pub fn client_config_with(&self, members: &KnownMembers) -> Result<ClientConfig, Error> {
         let config = match self {
-            Self::Keys(pins) => tls::trust_keys(
-                pins.iter().map(|pin| pin.key).chain(members.trusted_keys()).collect(),
-            ),
+            Self::Keys(pins) => tls::trust_keys(pins.iter().map(|pin| pin.key).collect()),
             Self::Authorities(text) => {
                 tls::authorities(text.as_bytes()).and_then(tls::trust_authorities)
             }

@@ -43,22 +43,14 @@ impl TrustStore {
         Ok(Self::Authorities(text))
     }
 
-    /// Adds the server at `address` if verification succeeds, replacing any key pinned for that address. Sends no
-    /// request. Call [`TrustStore::save`] to persist the change.
+    /// Trusts only the server at `address`, if verification succeeds. Sends no request.
     ///
     /// # Errors
     /// [`Error::Certificate`] if verification fails, [`Error::Connection`] if the server is unreachable.
-    pub fn accept(
-        &mut self,
-        address: &Address,
-        verification: ServerVerification<'_>,
-    ) -> Result<(), Error> {
+    pub fn verify(address: &Address, verification: ServerVerification<'_>) -> Result<Self, Error> {
         let address = &address.with_default_port();
         let pin = match verification {
-            ServerVerification::Authorities(authorities) => {
-                *self = authorities;
-                return Ok(());
-            }
+            ServerVerification::Authorities(authorities) => return Ok(authorities),
             ServerVerification::Prompt(confirm) => {
                 let (presented, pin) = presented_by(address)?;
                 if !confirm(address, presented) {
@@ -84,18 +76,7 @@ impl TrustStore {
                 verify_fingerprint(address, local, Some(directory.join("server.crt")))?
             }
         };
-        self.pin(pin);
-        Ok(())
-    }
-
-    fn pin(&mut self, new: PinnedKey) {
-        let mut pins = match self {
-            Self::Keys(pins) => std::mem::take(pins),
-            Self::Authorities(_) => Vec::new(),
-        };
-        pins.retain(|pin| pin.key != new.key && pin.address != new.address);
-        pins.push(new);
-        *self = Self::Keys(pins);
+        Ok(Self::Keys(vec![pin]))
     }
 }
 

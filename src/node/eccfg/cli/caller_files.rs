@@ -28,13 +28,7 @@ pub struct CallerFiles {
 impl CallerFiles {
     /// Reads what this command needs. No command needs more than one of the fields.
     pub fn read(command: &EccfgCommand) -> Result<Self, Error> {
-        let verification = match command {
-            EccfgCommand::Bootstrap(options) => &options.enrollment.verification,
-            EccfgCommand::Takeover(options) => &options.enrollment.verification,
-            EccfgCommand::Join(options) => &options.verification,
-            EccfgCommand::Login(options) => &options.verification,
-            EccfgCommand::Trust(options) => &options.verification,
-            EccfgCommand::Relocate(options) => &options.verification,
+        match command {
             EccfgCommand::Put(PutOptions { source, destination: Some(_), .. }) => {
                 return Ok(Self { source: read_file(source)?, ..Self::default() });
             }
@@ -49,9 +43,9 @@ impl CallerFiles {
                 let checked = files.filter_map(|file| Some((file.clone(), fs::read(file).ok()?)));
                 return Ok(Self { checked: checked.collect(), ..Self::default() });
             }
-            _ => return Ok(Self::default()),
-        };
-        let ca_file = verification.ca_file.as_deref();
+            _ => {}
+        }
+        let ca_file = command.verification().and_then(|options| options.ca_file.as_deref());
         let authorities = ca_file.map(TrustStore::from_ca_file).transpose()?;
         Ok(Self { authorities, ..Self::default() })
     }

@@ -1,6 +1,6 @@
 //! What each command needs in order to run.
 
-use super::args::{EccfgCommand, PullOptions, PutOptions, SecretCommand};
+use super::args::{EccfgCommand, PullOptions, PutOptions, SecretCommand, VerificationOptions};
 use super::selection::SubclusterPair;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,6 +16,19 @@ pub enum Requirement {
 }
 
 impl EccfgCommand {
+    /// How to verify the server, if this command can trust a new one.
+    pub fn verification(&self) -> Option<&VerificationOptions> {
+        match self {
+            Self::Bootstrap(options) => Some(&options.enrollment.verification),
+            Self::Takeover(options) => Some(&options.enrollment.verification),
+            Self::Join(options) => Some(&options.verification),
+            Self::Login(options) => Some(&options.verification),
+            Self::Trust(options) => Some(&options.verification),
+            Self::Relocate(options) => Some(&options.verification),
+            _ => None,
+        }
+    }
+
     pub fn requirement(&self) -> Requirement {
         use Requirement::{History, Node, Server, User, WorkingCopy};
         use SecretCommand::{DestroyKey, Keys, Recipient};

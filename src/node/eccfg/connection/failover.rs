@@ -3,15 +3,17 @@
 use std::fs;
 
 use ecconfigd_agent::is_node_working_copy;
-use ecconfigd_base::layout::Layout;
 use ecconfigd_client::Remote;
-use ecconfigd_client::trust::{KnownMembers, PinnedKey, TrustStore};
+use ecconfigd_client::trust::{
+    KnownMembers, PinnedKey, RootTrust, TrustStore, listed_members, local_private_key,
+};
 use ecconfigd_git::protocol::member_list;
 use ecconfigd_momentum::{Address, ClusterBoot, RepoSource};
-use ecconfigd_tls::{self as tls, KeyId};
+use ecconfigd_tls::KeyId;
 use ecconfigd_worktree::WorkingCopy;
 use serde_json::Value;
 
+use super::trust::stored_trust;
 use crate::Error;
 use crate::session::Session;
 
@@ -22,10 +24,17 @@ impl Session {
         Ok(is_auto.then(|| KnownMembers::load(&self.layout)))
     }
 
+    /// Whether the node has learned of members since root last ran a command, and this command can catch up.
+    pub(super) fn is_root_trust_behind(&self, known: &KnownMembers) -> bool {
+        let lacks_member =
+            |root: RootTrust| known.trusted_keys().any(|(key, _)| !root.servers.accepts(key));
+        self.root_trust.is_some() && RootTrust::load(&self.layout).is_ok_and(lacks_member)
+    }
+
     /// Whether a new connection would still accept the key of this one's server. False if that is unknown.
     pub(crate) fn still_trusts(&self, remote: &Remote) -> bool {
         let key = KeyId::of(remote.certificate());
-        key.is_ok_and(|key| is_stored_key(&self.layout, key).unwrap_or(false))
+        key.is_ok_and(|key| stored_trust(&self.layout).is_ok_and(|trust| trust.accepts(key)))
     }
 
     /// Stores any member list received since the last call, and returns whether there was one. Errors are ignored.
@@ -45,7 +54,9 @@ impl Session {
         let local = self.layout.cluster_members();
         let known = KnownMembers::path(&self.layout);
         let modified = |path| fs::metadata(path).and_then(|metadata| metadata.modified()).ok();
-        if modified(&local) <= modified(&known) {
+        if modified(&local) <= modified(&known)
+            && !self.is_root_trust_behind(&KnownMembers::load(&self.layout))
+        {
             return;
         }
         let file = fs::read(&local).ok().and_then(|text| serde_json::from_slice(&text).ok());
@@ -54,7 +65,8 @@ impl Session {
         let list = member_list(
             members.filter_map(|member| member["key"].as_str().zip(member["address"].as_str())),
         );
-        if let Ok(key) = tls::key_of(&self.layout.certificates())
+        // Anybody can copy a trusted server's certificate, so only its private key vouches for the list.
+        if let Some(key) = local_private_key(&self.layout)
             && !list.is_empty()
         {
             // Avoid `localhost`, which may be the origin, because the local key may be newer than the list.
@@ -77,7 +89,7 @@ impl Session {
         sender: &PinnedKey,
     ) -> Result<(), Error> {
         // Only a stored key can vouch for other keys, which then receive the stored credentials.
-        if !is_stored_key(&self.layout, sender.key)? {
+        if !stored_trust(&self.layout)?.accepts(sender.key) {
             return Ok(());
         }
         let origin = match (&self.user, working_copy) {
@@ -101,6 +113,11 @@ impl Session {
             }
         }
         updated.save(&self.layout)?;
+        self.update_root_trust(|root| {
+            if root.accepts(sender.key) {
+                *root = root.clone().with_keys(listed_members(list));
+            }
+        })?;
         for address in known.addresses_of(&removed) {
             self.output.warn(format_args!(
                 "no longer trusting the previous key of {address}, which is not in the cluster's \
@@ -109,15 +126,6 @@ impl Session {
         }
         Ok(())
     }
-}
-
-/// Whether the files in `layout` trust this key. With CAs, learned keys are not used, so any key passes.
-fn is_stored_key(layout: &Layout, key: KeyId) -> Result<bool, Error> {
-    let TrustStore::Keys(pins) = TrustStore::load(layout)?.with_local_server(layout) else {
-        return Ok(true);
-    };
-    let members = KnownMembers::load(layout);
-    Ok(pins.iter().map(|pin| pin.key).chain(members.trusted_keys()).any(|known| known == key))
 }
 
 /// The cluster membership learned with `repo=auto`.

@@ -209,11 +209,7 @@ impl Session {
 
     /// The TLS configuration for these credentials: which servers to trust, and which key to present.
     pub fn tls(&self, credentials: &Credentials) -> Result<ClientConfig, Error> {
-        if let Some(user) = &self.user {
-            return trust::user_tls(user, credentials);
-        }
-        let trust = TrustStore::load(&self.layout)?.with_local_server(&self.layout);
-        let mut tls = trust.client_config_with(&self.known_members()?.unwrap_or_default())?;
+        let mut tls = self.trust_for(credentials)?.client_config()?;
         let own = match credentials.source {
             PasswordSource::NodeKey => NodeIdentity::load(&self.layout)?.map(|own| own.key),
             _ => None,
@@ -237,7 +233,8 @@ fn connect(
     let mut remote = timed("connect", || options.connect(addresses, tls))?;
     tracing::debug!("connected to {}", remote.address());
     if let Some(known) = session.known_members()? {
-        remote.track_members(known.tag());
+        // No member list has the tag 0, so the server then sends its own.
+        remote.track_members(if session.is_root_trust_behind(&known) { 0 } else { known.tag() });
     }
     remote.log_in(credentials);
     Ok(remote)

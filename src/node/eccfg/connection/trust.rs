@@ -1,4 +1,4 @@
-//! Establishes trust in a server on first use.
+//! Decides which servers may receive which credentials, and establishes trust in a server on first use.
 
 use std::slice;
 
@@ -6,11 +6,12 @@ use ecconfigd_api::output::ChangeFlag;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::message::Message;
 use ecconfigd_client as client;
-use ecconfigd_client::trust::{FINGERPRINT_COMMAND, KnownMembers, ServerVerification, TrustStore};
+use ecconfigd_client::trust::{
+    FINGERPRINT_COMMAND, KnownMembers, PinnedKey, RootTrust, ServerVerification, TrustStore,
+};
 use ecconfigd_client::{Credentials, PasswordSource, Remote, TrustError};
 use ecconfigd_momentum::{Address, is_same_node};
-use ecconfigd_tls as tls;
-use rustls::ClientConfig;
+use ecconfigd_tls::{self as tls, KeyId};
 
 use super::failover::{Learned, addresses, is_same_server};
 use crate::Error;
@@ -18,7 +19,81 @@ use crate::cli::args::VerificationOptions;
 use crate::cli::caller_files::CallerFiles;
 use crate::session::Session;
 use crate::user::stored_login::StoredLogin;
-use crate::user::{FINGERPRINT_VARIABLE, UserContext, variable};
+use crate::user::{FINGERPRINT_VARIABLE, variable};
+
+impl Session {
+    /// The servers that may receive these credentials.
+    pub fn trust_for(&self, credentials: &Credentials) -> Result<TrustStore, Error> {
+        // Among the other trusted keys may be the stolen one that this command is about to replace.
+        if let Some(verified) = self.verified_server.get() {
+            return Ok(verified.clone());
+        }
+        let Some(user) = &self.user else {
+            return match credentials.source {
+                PasswordSource::NodeKey | PasswordSource::Stored(_) => self.node_trust(),
+                _ => self.personal_trust(),
+            };
+        };
+
+        // A stored token goes only to the keys that are stored with it.
+        let own = stored_trust(&self.layout)?;
+        if matches!(credentials.source, PasswordSource::ApiToken { login: Some(_) }) {
+            Ok(own)
+        } else if let Some(text) = variable(FINGERPRINT_VARIABLE) {
+            let invalid =
+                |error| Error::usage(Message::new(FINGERPRINT_VARIABLE).because(error), []);
+            let verification = ServerVerification::parse(text.trim()).map_err(invalid)?;
+            Ok(TrustStore::verify(&user.server, verification)?)
+        } else if own.is_empty() {
+            self.limit_to_root(stored_trust(&user.machine)?)
+        } else {
+            Ok(own)
+        }
+    }
+
+    /// The servers that may receive the node's own credentials.
+    pub(super) fn node_trust(&self) -> Result<TrustStore, Error> {
+        let trust = TrustStore::load(&self.layout)?.with_local_server(&self.layout);
+        Ok(trust.with_keys(self.known_members()?.unwrap_or_default().trusted_keys()))
+    }
+
+    /// The servers that may receive a person's password or token on the node.
+    pub fn personal_trust(&self) -> Result<TrustStore, Error> {
+        self.limit_to_root(self.node_trust()?)
+    }
+
+    /// The service user can add any key to the node's files, so they count only against a server. They are the first
+    /// to learn that a member was removed.
+    fn limit_to_root(&self, node: TrustStore) -> Result<TrustStore, Error> {
+        if self.is_service_user {
+            return Ok(node);
+        }
+        Ok(RootTrust::load(self.machine())?.trusted(self.machine()).limited_to(&node))
+    }
+
+    /// Changes root's list of servers, if root has started this command.
+    pub fn update_root_trust(&self, update: impl FnOnce(&mut TrustStore)) -> Result<(), Error> {
+        let Some(file) = &self.root_trust else { return Ok(()) };
+        let mut root = RootTrust::load(&self.layout)?;
+        update(&mut root.servers);
+        root.servers = root.servers.limited_to(&self.node_trust()?);
+        // An empty list would trust whatever poses as the local server.
+        if !root.servers.is_empty() {
+            root.save(&self.layout, file)?;
+        }
+        Ok(())
+    }
+
+    fn machine(&self) -> &Layout {
+        self.user.as_ref().map_or(&self.layout, |user| &user.machine)
+    }
+}
+
+/// The pins, learned members and local server of a node or of a user's login.
+pub(super) fn stored_trust(layout: &Layout) -> Result<TrustStore, Error> {
+    let trust = TrustStore::load(layout)?.with_local_server(layout);
+    Ok(trust.with_keys(KnownMembers::load(layout).trusted_keys()))
+}
 
 /// Verifies a server's certificate and trusts the server from then on. An already trusted server is verified again
 /// only if the command line specifies how.
@@ -32,10 +107,13 @@ pub fn trust_server(
     files: CallerFiles,
     changed: &mut ChangeFlag,
 ) -> Result<(), Error> {
-    match verify(session, server, options, files)? {
-        Some(trust) => save_trust(session, &trust, changed),
-        None => Ok(()),
+    let mut trust = TrustStore::load(&session.layout)?;
+    if is_pinned(session, server, options, &trust)? {
+        return Ok(());
     }
+    let verified = verify(session, server, options, files)?;
+    trust.add(verified.clone());
+    save_trust(session, &trust, verified, changed)
 }
 
 /// Like [`trust_server`], but also stops trusting every key that is no longer in use at its address. It may have
@@ -49,7 +127,12 @@ pub fn replace_server_key(
 ) -> Result<(), Error> {
     let server = server.with_default_port();
     let others = other_servers(session, &server)?;
-    let Some(mut trust) = verify(session, &server, options, files)? else { return Ok(()) };
+    let mut trust = TrustStore::load(&session.layout)?;
+    if is_pinned(session, &server, options, &trust)? {
+        return Ok(());
+    }
+    let verified = verify(session, &server, options, files)?;
+    trust.add(verified.clone());
     let mut notices = Vec::new();
     if let TrustStore::Keys(pins) = &mut trust {
         pins.retain(|pin| {
@@ -62,13 +145,14 @@ pub fn replace_server_key(
             let is_alias =
                 pin.address.port == server.port && is_same_node(&pin.address.host, &server.host);
             // A listed server may just be down.
-            let is_in_use = !is_alias && is_trusted(&pin.address, &only_pin).unwrap_or(is_listed);
+            let is_in_use = !is_alias
+                && trusted_as(&pin.address, only_pin).map_or(is_listed, |key| key.is_some());
             let action = if is_in_use { "Kept" } else { "Removed" };
             notices.push(format!("{action} the key that was pinned for {}.", pin.address));
             is_in_use
         });
     }
-    save_trust(session, &trust, changed)?;
+    save_trust(session, &trust, verified, changed)?;
     for notice in notices {
         session.output.info(notice);
     }
@@ -89,15 +173,28 @@ fn other_servers(session: &Session, server: &Address) -> Result<Vec<Address>, Er
     Ok(if same.is_empty() { Vec::new() } else { others })
 }
 
-/// Returns the trust store with this server added, or `None` if the server needs no verification.
-fn verify(
+/// Whether the server is pinned for everybody that this command acts for, and the command line does not ask to verify it.
+fn is_pinned(
+    session: &Session,
+    server: &Address,
+    options: &VerificationOptions,
+    pins: &TrustStore,
+) -> Result<bool, Error> {
+    if options.is_given() || trusted_as(server, pins.clone())?.is_none() {
+        return Ok(false);
+    }
+    Ok(session.user.is_some() || trusted_as(server, session.personal_trust()?)?.is_some())
+}
+
+/// Verifies a server, and returns a trust store with nothing else. Later connections of this command use only that.
+pub fn verify(
     session: &Session,
     server: &Address,
     options: &VerificationOptions,
     files: CallerFiles,
-) -> Result<Option<TrustStore>, Error> {
-    let mut trust = TrustStore::load(&session.layout)?;
-    let machine = session.user.as_ref().map_or(&session.layout, |user| &user.machine);
+) -> Result<TrustStore, Error> {
+    let machine = session.machine();
+    let may_be_local = session.is_service_user || RootTrust::load(machine)?.trusts_local_server();
 
     // Without a terminal, the error must say that nobody could be asked, not that the user declined.
     let mut unverified = None;
@@ -117,21 +214,21 @@ fn verify(
             ServerVerification::parse(text).map_err(|error| Error::usage(error, []))?
         }
         (None, Some(authorities)) => ServerVerification::Authorities(authorities),
-        (None, None) if is_trusted(server, &trust)? => return Ok(None),
-        (None, None) if is_local_server(machine, server) => {
+        (None, None) if may_be_local && is_local_server(machine, server) => {
             ServerVerification::LocalServer(machine)
         }
         (None, None) => ServerVerification::Prompt(&mut confirm),
     };
-    let accepted = trust.accept(server, verification);
-    accepted.map_err(|error| unverified.map_or(error, Into::into))?;
-    Ok(Some(trust))
+    let verified = TrustStore::verify(server, verification);
+    let verified = verified.map_err(|error| unverified.map_or(error, Into::into))?;
+    Ok(session.verified_server.get_or_init(|| verified).clone())
 }
 
-/// Saves the trust store. If it has changed, first withdraws what relied on the previous keys.
+/// Saves the trust store, and adds `verified` to root's. If it has changed, first withdraws what relied on the previous keys.
 fn save_trust(
     session: &Session,
     trust: &TrustStore,
+    verified: TrustStore,
     changed: &mut ChangeFlag,
 ) -> Result<(), Error> {
     let is_changed = *trust != TrustStore::load(&session.layout)?;
@@ -150,42 +247,25 @@ fn save_trust(
     }
     trust.save(&session.layout)?;
     changed.mark_if(is_changed);
-    Ok(())
+    session.update_root_trust(|root| {
+        changed.mark_if(verified.clone().limited_to(root) != verified);
+        root.add(verified);
+    })
 }
 
-/// The servers that may receive these credentials of a user. A stored token goes only to the keys that are stored with
-/// it. For other credentials, `ECCFG_FINGERPRINT` comes first, then those keys, then the ones that the machine trusts.
-pub fn user_tls(user: &UserContext, credentials: &Credentials) -> Result<ClientConfig, Error> {
-    let mut layout = user.layout();
-    let mut trust = TrustStore::load(&user.layout())?;
-    let is_stored_token = matches!(credentials.source, PasswordSource::ApiToken { login: Some(_) });
-    if !is_stored_token {
-        if let Some(text) = variable(FINGERPRINT_VARIABLE) {
-            let invalid =
-                |error| Error::usage(Message::new(FINGERPRINT_VARIABLE).because(error), []);
-            let mut given = TrustStore::empty();
-            given.accept(&user.server, ServerVerification::parse(text.trim()).map_err(invalid)?)?;
-            return Ok(given.client_config()?);
-        }
-        if trust.is_empty() {
-            layout = user.machine.clone();
-            trust = TrustStore::load(&layout)?.with_local_server(&layout);
-        }
-    }
-    Ok(trust.client_config_with(&KnownMembers::load(&layout))?)
-}
-
-/// Connects to the server to find out whether its certificate is already trusted.
-fn is_trusted(server: &Address, trust: &TrustStore) -> Result<bool, Error> {
+/// Connects to the server. If `trust` accepts it, returns a trust store with nothing else.
+pub fn trusted_as(server: &Address, trust: TrustStore) -> Result<Option<TrustStore>, Error> {
     if trust.is_empty() {
-        return Ok(false);
+        return Ok(None);
     }
-    let connect = |tls| Remote::connect(slice::from_ref(server), tls);
-    match trust.client_config().and_then(connect) {
-        Ok(_) => Ok(true),
-        Err(client::Error::Certificate(_)) => Ok(false),
-        Err(error) => Err(error.into()),
-    }
+    let remote = match Remote::connect(slice::from_ref(server), trust.client_config()?) {
+        Err(client::Error::Certificate(_)) => return Ok(None),
+        connected => connected?,
+    };
+    let TrustStore::Keys(_) = trust else { return Ok(Some(trust)) };
+    let key =
+        KeyId::of(remote.certificate()).map_err(|error| Error::refused(error.to_string(), []))?;
+    Ok(Some(TrustStore::Keys(vec![PinnedKey { key, address: server.with_default_port() }])))
 }
 
 /// Whether the server is local and its certificate file is readable. On a fresh host, the first connection starts the

@@ -12,6 +12,7 @@ use ecconfigd_accounts::SERVICE;
 use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::message::{Message, log_warning};
+use ecconfigd_client::trust::RootTrust;
 use ecconfigd_worktree::WorkingCopyPaths;
 use nix::fcntl::{AtFlags, OFlag};
 use nix::unistd::{User, fchownat, geteuid};
@@ -21,9 +22,9 @@ use super::shared_file::{self, NewSharedFile};
 use crate::Error;
 use crate::session::Session;
 
-/// Switches to the service user if running as root. Reads the caller's identity and password file first, because they
-/// may be readable only by root.
-pub fn drop_privileges(session: &mut Session) -> Result<(), Error> {
+/// Switches to the service user if running as root. First reads the caller's identity and password file, and opens
+/// root's list of servers, because that may need root. `adds_server` creates that list if it is missing.
+pub fn drop_privileges(session: &mut Session, adds_server: bool) -> Result<(), Error> {
     // A checkout belongs to the caller, and `UserContext::select` has verified that.
     if session.user.is_some() {
         return Ok(());
@@ -33,7 +34,18 @@ pub fn drop_privileges(session: &mut Session) -> Result<(), Error> {
     if session.options.password_file.is_some() {
         session.credentials(LoginAs::Caller)?;
     }
+    if !session.is_service_user {
+        let opened = RootTrust::open(&session.layout, adds_server);
+        session.root_trust = if adds_server { Some(opened?) } else { opened.ok() };
+    }
     become_service_user(session)
+}
+
+/// Whether this process runs as the service user. Where there is none, any user but root takes its place.
+pub fn is_service_user() -> bool {
+    let own = geteuid();
+    let is_own = |user: Option<User>| user.is_none_or(|user| user.uid == own);
+    !own.is_root() && User::from_name(SERVICE).is_ok_and(is_own)
 }
 
 /// Switches from root to the service user for a read-only command, without changing any file's owner.

@@ -17,6 +17,12 @@ pub struct VerificationOptions {
     pub ca_file: Option<PathBuf>,
 }
 
+impl VerificationOptions {
+    pub fn is_given(&self) -> bool {
+        self.fingerprint.is_some() || self.ca_file.is_some()
+    }
+}
+
 #[derive(Debug, Args)]
 pub struct BootstrapOptions {
     /// Subcluster for this node to join [default: default].

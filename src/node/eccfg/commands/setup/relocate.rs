@@ -7,16 +7,15 @@ use ecconfigd_api::output::ChangeFlag;
 use ecconfigd_base::message::Message;
 use ecconfigd_client as client;
 use ecconfigd_client::Remote;
-use ecconfigd_client::trust::{KnownMembers, PinnedKey, TrustStore};
+use ecconfigd_client::trust::{KnownMembers, TrustStore};
 use ecconfigd_momentum::{Address, RepoSource};
-use ecconfigd_tls::KeyId;
 use ecconfigd_worktree::{BOOT, WorkingCopy, WorkingCopyLock};
 
 use super::cluster_boot_file;
 use crate::Error;
 use crate::cli::args::RelocateOptions;
 use crate::cli::caller_files::CallerFiles;
-use crate::connection::trust::trust_server;
+use crate::connection::trust::{trusted_as, verify};
 use crate::login::LoginAs;
 use crate::session::Session;
 
@@ -27,27 +26,23 @@ pub fn run(
     changed: &mut ChangeFlag,
 ) -> Result<(), Error> {
     let working_copy = session.working_copy()?;
-    let trust = TrustStore::load(&session.layout)?;
-    let members = KnownMembers::load(&session.layout);
-    let checked = connect(session, options, files, changed).and_then(|mut remote| {
-        // No member list has the tag 0, so the server sends its own.
-        remote.track_members(0);
-        if !has_common_history(session, &mut remote, &working_copy)? && !options.allow_unrelated {
-            return Err(unrelated(&working_copy.own_checkout().subcluster, remote.address()));
-        }
-        Ok(remote)
-    });
-    if checked.is_err() {
-        // Connecting may have trusted the new server. A rejected one must not stay trusted.
-        trust.save(&session.layout)?;
-        members.save(&session.layout)?;
+    let server = options.server.parse::<Address>()?;
+    let verified = verify_server(session, &server, options, files)?;
+    let mut remote = session.connect_to(slice::from_ref(&server), LoginAs::Reader)?;
+    // No member list has the tag 0, so the server sends its own.
+    remote.track_members(0);
+    if !has_common_history(session, &mut remote, &working_copy)? && !options.allow_unrelated {
+        return Err(unrelated(&working_copy.own_checkout().subcluster, remote.address()));
     }
-    let mut remote = checked?;
 
     let server = remote.address().clone();
     let lock = WorkingCopyLock::acquire(&working_copy.paths)?;
     changed.mark_if(working_copy.origin()? != server);
-    trust_only(session, &remote)?;
+    changed.mark_if(TrustStore::load(&session.layout)? != verified);
+    // If one of the former servers came back, it would serve another history.
+    KnownMembers::default().save(&session.layout)?;
+    verified.save(&session.layout)?;
+    session.update_root_trust(|root| *root = verified)?;
     working_copy.set_server(&lock, &format!("https://{server}"))?;
     if session.cluster_boot()?.is_some_and(|boot| boot.repo != [RepoSource::Auto]) {
         let file = session.layout.cluster_boot();
@@ -114,32 +109,16 @@ fn unrelated(subcluster: &str, server: &Address) -> Error {
 }
 
 /// A restored server has the key of a former member, so it usually needs no verification.
-fn connect(
+fn verify_server(
     session: &Session,
+    server: &Address,
     options: &RelocateOptions,
     files: CallerFiles,
-    changed: &mut ChangeFlag,
-) -> Result<Remote, Error> {
-    let server: Address = options.server.parse()?;
-    let verification = &options.verification;
-    let connect = || session.connect_to(slice::from_ref(&server), LoginAs::Reader);
-    if verification.fingerprint.is_none() && verification.ca_file.is_none() {
-        match connect() {
-            Err(Error::Remote(client::Error::Certificate(_))) => {}
-            connected => return connected,
-        }
+) -> Result<TrustStore, Error> {
+    if !options.verification.is_given()
+        && let Some(known) = trusted_as(server, session.personal_trust()?)?
+    {
+        return Ok(session.verified_server.get_or_init(|| known).clone());
     }
-    trust_server(session, &server, verification, files, changed)?;
-    connect()
-}
-
-/// Forgets the former servers. If one of them came back, it would serve another history.
-fn trust_only(session: &Session, remote: &Remote) -> Result<(), Error> {
-    if let TrustStore::Keys(_) = TrustStore::load(&session.layout)? {
-        let key = KeyId::of(remote.certificate())
-            .map_err(|error| Error::refused(error.to_string(), []))?;
-        TrustStore::Keys(vec![PinnedKey { key, address: remote.address().clone() }])
-            .save(&session.layout)?;
-    }
-    Ok(KnownMembers::default().save(&session.layout)?)
+    verify(session, server, &options.verification, files)
 }
