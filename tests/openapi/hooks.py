@@ -45,6 +45,8 @@ def before_call(context, case, kwargs):
         case.body["other"] = NAMES["subcluster"]
     if operation_id(case) == "readSecrets" and is_example:
         case.body["paths"] = []
+    if operation_id(case) == "getEffect" and is_example:
+        case.query = {"revision": head["revision"], "at": head["revision"]}
     if isinstance(case.body, dict):
         for field in "commit", "other_commit":
             if re.fullmatch("[0-9a-f]{40}", str(case.body.get(field))):
