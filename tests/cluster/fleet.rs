@@ -141,8 +141,11 @@ fn no_node_stays_on_a_revision_that_its_mail_server_did_not_confirm() {
         push(&machines, number, &format!("{sabotage}\n"));
         wait_for(&machines, "stopped");
         eventually("all nodes have reverted", || all_at(&nodes, &before));
-        let reverted = nodes.iter().filter(|node| node.log().contains("reverted to revision"));
-        assert!(2 * reverted.count() > count, "{sabotage}");
+        // A node logs its revert after the mail server has passed its checks again.
+        eventually("most nodes have reverted by themselves", || {
+            let reverted = nodes.iter().filter(|node| node.log().contains("reverted to revision"));
+            2 * reverted.count() > count
+        });
         push_fix(&machines, number, &format!("good {}\n", number + 1));
     }
 
