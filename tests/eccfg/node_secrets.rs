@@ -105,6 +105,32 @@ fn secrets_of_earlier_and_rejected_releases_are_still_redacted() {
 }
 
 #[test]
+fn snapshot_from_before_a_destroyed_key_does_not_block_updates() {
+    let (server, author) = with_secret("good\n");
+    let node = Machine::named(&server, "mta2");
+    node.ok("pull");
+    let old_key = author.ok("secret recipient");
+    // The plaintext stays the same, so the node keeps its snapshot with the old ciphertext.
+    assert!(author.run("secret rotate-key --yes").status.success());
+    for machine in [&author, &node, &author, &node] {
+        machine.ok("pull");
+    }
+    author.ok("rollout wait");
+    node.ok("pull");
+    assert!(author.run(&format!("secret destroy-key --yes {}", old_key.trim())).status.success());
+
+    author.commit_file("default/bad.txt", "bad");
+    let reload = format!("test ! -e {}/default/bad.txt", node.conf.display());
+    let failed = node.eccfg(&["pull"]).env("ECCFG_RELOAD", reload).output().unwrap();
+    assert!(text(&failed).contains("reverted to revision"), "{}", text(&failed));
+    author.ok("delete default/bad.txt");
+    assert!(author.run("commit -m Fix").status.success());
+
+    node.ok("pull");
+    assert_eq!(node.read(PATH), "good\n");
+}
+
+#[test]
 fn hook_gets_the_path_of_the_plaintext_after_a_revert() {
     let (server, author) = with_secret("good\n");
     let node = Machine::named(&server, "mta2");

@@ -204,8 +204,8 @@ impl Run<'_> {
         }
         match fetched.and_then(|_| self.ensure_mergeable()) {
             Err(error) => self.block(error),
-            // The assigned release may not need the plaintexts of the checked-out one.
-            Ok(()) if self.memory.is_assigned(self.live.tree) => {
+            // The assigned release may not need the ciphertexts of the checked-out one, even if it has the same files.
+            Ok(()) if self.live.checked_out == assignment.release.id() => {
                 repaired.unwrap_or_else(|error| self.block(error));
             }
             Ok(()) => {}
