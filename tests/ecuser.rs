@@ -242,7 +242,7 @@ mod node {
             is_not_sent() {
                 untrusted "$bin/eccfg" account list
                 untrusted as other "$bin/eccfg" account list
-                untrusted as other "$bin/eccfg" --server localhost account list
+                untrusted as other env HOME=/nowhere "$bin/eccfg" --server localhost account list
                 untrusted "$bin/eccfg" trust localhost
                 untrusted "$bin/eccfg" relocate localhost
             }
@@ -250,8 +250,7 @@ mod node {
                 as_ecuser tee -a "$1" >/dev/null
             }
             impostor="$(key_of /var/ecconfigd) localhost:2027"
-            echo repo=local,auto | plant "$etc/cluster.boot"
-            kill $server && wait $server
+            echo repo=local | plant "$etc/cluster.boot"
             is_not_sent
             echo "$impostor" | plant "$etc/.eccfg/trust"
             is_not_sent
@@ -260,6 +259,8 @@ mod node {
 
             # With a copy of the real certificate, ecuser's host poses as a member that lists the impostor.
             rm "$etc/.eccfg/ca.pem"
+            sed -i s/^repo=local/\&,auto/ "$etc/cluster.boot"
+            kill $server && wait $server
             echo "{\"members\": [{\"key\": \"${impostor% *}\", \"address\": \"localhost:2027\"},
                 {\"key\": \"$(key_of $real)\", \"address\": \"127.0.0.1:2999\"}]}" | plant /var/ecconfigd/cluster-members
             cat $real/apache/server.crt >/var/ecconfigd/apache/server.crt

@@ -92,6 +92,8 @@ async fn dial(address: &Address, tls: &Arc<ClientConfig>) -> Result<TlsConnectio
     for candidate in candidates {
         match connect(address, candidate, tls).await {
             Ok(connection) => return Ok(connection),
+            // A refused connection over the other address family must not hide an untrusted server.
+            Err(_) if matches!(last_failure, Some(Error::Certificate(_))) => {}
             Err(failure) => last_failure = Some(failure),
         }
     }
