@@ -18,7 +18,7 @@ use ecconfigd_client::{PASSWORD_VARIABLE, TOKEN_VARIABLE};
 use ecconfigd_momentum::answers::reports_failure;
 use nix::fcntl::{FcntlArg, SealFlag, fcntl};
 use nix::sys::signal::{SIGKILL, killpg};
-use nix::unistd::Pid;
+use nix::unistd::{Pid, setsid};
 use rustix::fs::{MemfdFlags, memfd_create};
 
 use super::console::installed_console_command;
@@ -32,7 +32,6 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 const SHELL: &str = "/bin/sh";
 /// Detaches a command from the terminal. Otherwise a command configured by the service user could inject input into
 /// root's terminal when root runs eccfg.
-const SETSID: &str = "/usr/bin/setsid";
 
 /// The command in `variable`, or else the one that sends `request` to the mail server's console. `None` if the
 /// variable is empty and the console is not installed.
@@ -189,17 +188,13 @@ fn with_sandbox_hint(command: &str, mut output: Output) -> Output {
     output
 }
 
-/// A shell in its own session, so that its process group ID equals its process ID.
+/// A shell in its own session, so that its process group ID equals its process ID. It leaves the session before it is
+/// executed, because from then on the service user's other processes can trace it, and would reach root's terminal.
+#[expect(unsafe_code, reason = "CommandExt::setsid is not stable")]
 fn detached_shell() -> Command {
-    if !Path::new(SETSID).exists() {
-        let mut shell = Command::new(SHELL);
-        shell.process_group(0);
-        return shell;
-    }
-    let mut shell = Command::new(SETSID);
-    // setsid forks only if it is a process group leader, which a new child is not. That avoids the need for `--wait`,
-    // which util-linux lacks before 2.24.
-    shell.arg(SHELL);
+    let mut shell = Command::new(SHELL);
+    // SAFETY: setsid is async-signal-safe, and the closure does not allocate.
+    unsafe { shell.pre_exec(|| Ok(setsid().map(drop)?)) };
     shell
 }
 
