@@ -18,7 +18,6 @@ use crate::cli::args::GlobalOptions;
 use crate::cli::requirement::Requirement;
 use crate::connection::ImpairmentWarning;
 use crate::login::LoginCache;
-use crate::login::privileges::is_service_user;
 use crate::login::shared_file::NewSharedFile;
 use crate::output::Output;
 use crate::user::{BOOTSTRAP_HINT, LOGIN_HINT, UserContext};
@@ -38,8 +37,6 @@ pub struct Session {
     pub new_cluster_boot: Option<NewSharedFile>,
     /// Root's list of servers, if the caller can write it.
     pub root_trust: Option<File>,
-    /// Whether the caller, as opposed to this process, is the user that writes the node's files.
-    pub is_service_user: bool,
     /// The server that this command has verified, and the only one that it then connects to.
     pub verified_server: OnceCell<TrustStore>,
     pub login: LoginCache,
@@ -82,7 +79,6 @@ impl Session {
             presented_key: None,
             new_cluster_boot: None,
             root_trust: None,
-            is_service_user: is_service_user(),
             verified_server: OnceCell::new(),
             login: LoginCache::default(),
             impairment_warning: ImpairmentWarning::default(),

@@ -88,6 +88,12 @@ fn certificate_authority_can_be_trusted() {
     let file = server.certificate();
     machine.ok(&format!("bootstrap --ca-file {} {}", file.display(), machine.server));
     machine.assert_clean();
+    // The certificate is valid for this name too, but root has not named it.
+    let alias = format!("localhost:{}", server.address.port());
+    machine.write_etc("cluster.boot", &format!("cluster_name=default\nrepo={alias}\n"));
+    assert!(machine.fails(1, "subcluster master").contains("is not listed in"));
+    machine.ok(&format!("trust --ca-file {} {alias}", file.display()));
+    machine.ok("subcluster master");
     let printed =
         machine.fails(2, &format!("trust --ca-file x --fingerprint y {}", machine.server));
     assert!(printed.contains("cannot be used with"), "{printed}");

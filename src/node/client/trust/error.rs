@@ -54,7 +54,7 @@ impl TrustError {
             .detail(format!("expected:  {expected}"))
             .detail(format!("presented: {presented}"))
             .note(format!("either the expected fingerprint is out of date, or {INTERCEPTED}"))
-            .hint(how_to_verify(server)),
+            .hint(how_to_verify()),
             Self::KeyMismatch { server, presented, expected } => {
                 Message::new(format!("the key of {server} is not the expected one"))
                     .detail(format!("expected:  {expected}"))
@@ -95,8 +95,9 @@ impl ToMessage for TrustError {
     }
 }
 
-fn how_to_verify(server: &Address) -> String {
-    format!("to see the real fingerprint, run `{FINGERPRINT_COMMAND}` on {}", server.host)
+/// Names no host. On a node, the service user chooses the address, and can make the node's own certificate match.
+fn how_to_verify() -> String {
+    format!("to see the real fingerprint, run `{FINGERPRINT_COMMAND}` on the configuration server")
 }
 
 fn unverified(server: &Address, fingerprint: &Fingerprint, command: TrustCommand) -> Message {
@@ -108,7 +109,7 @@ fn unverified(server: &Address, fingerprint: &Fingerprint, command: TrustCommand
         "{server} is not trusted yet, and its fingerprint cannot be confirmed without a terminal"
     ))
     .detail(format!("fingerprint: {fingerprint}"))
-    .hint(how_to_verify(server))
+    .hint(how_to_verify())
     .hint(format!("only if it matches, {accept}"))
 }
 
@@ -125,7 +126,7 @@ fn unknown_key(server: &Address, key: &UnknownKey, command: TrustCommand) -> Mes
     };
     message
         .detail(format!("fingerprint: {}", key.certificate))
-        .hint(how_to_verify(server))
+        .hint(how_to_verify())
         .hint(format!("only if it matches, {accept}"))
 }
 

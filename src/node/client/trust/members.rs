@@ -156,7 +156,7 @@ impl KnownMembers {
 }
 
 /// The keys and addresses in a [`member_list`]. Invalid entries are skipped.
-pub fn listed_members(list: &str) -> impl Iterator<Item = (KeyId, Option<Address>)> {
+pub(super) fn listed_members(list: &str) -> impl Iterator<Item = (KeyId, Option<Address>)> {
     list.split(',').filter_map(|entry| {
         let mut words = entry.split_whitespace();
         Some((words.next()?.parse().ok()?, words.next().and_then(|word| word.parse().ok())))

@@ -19,7 +19,7 @@ use crate::state_directory::{self, write_error};
 use crate::{Error, LocalError};
 
 pub use self::error::{TrustCommand, TrustError};
-pub use self::members::{KnownMembers, listed_members};
+pub use self::members::KnownMembers;
 pub use self::root::{RootTrust, local_private_key};
 pub use self::verification::ServerVerification;
 

@@ -109,6 +109,7 @@ fn try_request_as<T: Send + 'static>(
     request: impl FnOnce(&mut Remote) -> Result<T, client::Error> + Send + 'static,
 ) -> Option<T> {
     let servers = session.servers(Some(working_copy)).ok()?;
+    let servers = session.allowed_addresses(&credentials, &servers).ok()?;
     let tls = session.tls(&credentials).ok()?;
     with_timeout(move || {
         let mut remote = Remote::connect(&servers, tls)?;

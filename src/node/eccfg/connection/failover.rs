@@ -4,16 +4,14 @@ use std::fs;
 
 use ecconfigd_agent::is_node_working_copy;
 use ecconfigd_client::Remote;
-use ecconfigd_client::trust::{
-    KnownMembers, PinnedKey, RootTrust, TrustStore, listed_members, local_private_key,
-};
+use ecconfigd_client::trust::{KnownMembers, PinnedKey, RootTrust, TrustStore, local_private_key};
 use ecconfigd_git::protocol::member_list;
 use ecconfigd_momentum::{Address, ClusterBoot, RepoSource};
 use ecconfigd_tls::KeyId;
 use ecconfigd_worktree::WorkingCopy;
 use serde_json::Value;
 
-use super::trust::stored_trust;
+use super::trust::{is_personal, stored_trust};
 use crate::Error;
 use crate::session::Session;
 
@@ -26,8 +24,7 @@ impl Session {
 
     /// Whether the node has learned of members since root last ran a command, and this command can catch up.
     pub(super) fn is_root_trust_behind(&self, known: &KnownMembers) -> bool {
-        let lacks_member =
-            |root: RootTrust| known.trusted_keys().any(|(key, _)| !root.servers.accepts(key));
+        let lacks_member = |root: RootTrust| known.trusted_keys().any(|member| !root.has(&member));
         self.root_trust.is_some() && RootTrust::load(&self.layout).is_ok_and(lacks_member)
     }
 
@@ -113,11 +110,9 @@ impl Session {
             }
         }
         updated.save(&self.layout)?;
-        self.update_root_trust(|root| {
-            if root.accepts(sender.key) {
-                *root = root.clone().with_keys(listed_members(list));
-            }
-        })?;
+        // With CAs, only a connection for a person has been verified against root's.
+        let is_verified = self.known_credentials().is_some_and(is_personal);
+        self.update_root_trust(|root| root.learn(sender, is_verified, list, &removed))?;
         for address in known.addresses_of(&removed) {
             self.output.warn(format_args!(
                 "no longer trusting the previous key of {address}, which is not in the cluster's \

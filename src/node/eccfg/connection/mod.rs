@@ -230,7 +230,8 @@ fn connect(
 ) -> Result<Remote, Error> {
     let credentials = session.credentials(login)?;
     let tls = session.tls(credentials)?;
-    let mut remote = timed("connect", || options.connect(addresses, tls))?;
+    let addresses = session.allowed_addresses(credentials, addresses)?;
+    let mut remote = timed("connect", || options.connect(&addresses, tls))?;
     tracing::debug!("connected to {}", remote.address());
     if let Some(known) = session.known_members()? {
         // No member list has the tag 0, so the server then sends its own.

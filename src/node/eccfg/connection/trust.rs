@@ -29,9 +29,10 @@ impl Session {
             return Ok(verified.clone());
         }
         let Some(user) = &self.user else {
-            return match credentials.source {
-                PasswordSource::NodeKey | PasswordSource::Stored(_) => self.node_trust(),
-                _ => self.personal_trust(),
+            return if is_personal(credentials) {
+                self.personal_trust()
+            } else {
+                self.node_trust()
             };
         };
 
@@ -65,28 +66,48 @@ impl Session {
     /// The service user can add any key to the node's files, so they count only against a server. They are the first
     /// to learn that a member was removed.
     fn limit_to_root(&self, node: TrustStore) -> Result<TrustStore, Error> {
-        if self.is_service_user {
-            return Ok(node);
-        }
         Ok(RootTrust::load(self.machine())?.trusted(self.machine()).limited_to(&node))
     }
 
+    /// The `addresses` that may receive these credentials. A CA may also have signed the mail server's certificate, whose
+    /// key the service user has, so with CAs the name counts too.
+    pub(super) fn allowed_addresses(
+        &self,
+        credentials: &Credentials,
+        addresses: &[Address],
+    ) -> Result<Vec<Address>, Error> {
+        let mut allowed = addresses.to_vec();
+        if self.user.is_none() && self.verified_server.get().is_none() && is_personal(credentials) {
+            let root = RootTrust::load(&self.layout)?;
+            allowed.retain(|address| root.allows_name(address));
+        }
+        match addresses.first() {
+            Some(server) if allowed.is_empty() => Err(Error::refused(
+                format!("{server} is not listed in {}", self.layout.root_trust().display()),
+                [&format!(
+                    "if it is a configuration server, run `eccfg trust --ca-file FILE {server}`"
+                )],
+            )),
+            _ => Ok(allowed),
+        }
+    }
+
     /// Changes root's list of servers, if root has started this command.
-    pub fn update_root_trust(&self, update: impl FnOnce(&mut TrustStore)) -> Result<(), Error> {
+    pub fn update_root_trust(&self, update: impl FnOnce(&mut RootTrust)) -> Result<(), Error> {
         let Some(file) = &self.root_trust else { return Ok(()) };
         let mut root = RootTrust::load(&self.layout)?;
-        update(&mut root.servers);
-        root.servers = root.servers.limited_to(&self.node_trust()?);
-        // An empty list would trust whatever poses as the local server.
-        if !root.servers.is_empty() {
-            root.save(&self.layout, file)?;
-        }
-        Ok(())
+        update(&mut root);
+        Ok(root.save(&self.layout, file)?)
     }
 
     fn machine(&self) -> &Layout {
         self.user.as_ref().map_or(&self.layout, |user| &user.machine)
     }
+}
+
+/// Whether these are a person's credentials, and not the node's own.
+pub(super) fn is_personal(credentials: &Credentials) -> bool {
+    !matches!(credentials.source, PasswordSource::NodeKey | PasswordSource::Stored(_))
 }
 
 /// The pins, learned members and local server of a node or of a user's login.
@@ -113,7 +134,7 @@ pub fn trust_server(
     }
     let verified = verify(session, server, options, files)?;
     trust.add(verified.clone());
-    save_trust(session, &trust, verified, changed)
+    save_trust(session, server, &trust, verified, changed)
 }
 
 /// Like [`trust_server`], but also stops trusting every key that is no longer in use at its address. It may have
@@ -152,7 +173,7 @@ pub fn replace_server_key(
             is_in_use
         });
     }
-    save_trust(session, &trust, verified, changed)?;
+    save_trust(session, &server, &trust, verified, changed)?;
     for notice in notices {
         session.output.info(notice);
     }
@@ -194,7 +215,7 @@ pub fn verify(
     files: CallerFiles,
 ) -> Result<TrustStore, Error> {
     let machine = session.machine();
-    let may_be_local = session.is_service_user || RootTrust::load(machine)?.trusts_local_server();
+    let may_be_local = RootTrust::load(machine)?.trusts_local_server();
 
     // Without a terminal, the error must say that nobody could be asked, not that the user declined.
     let mut unverified = None;
@@ -227,6 +248,7 @@ pub fn verify(
 /// Saves the trust store, and adds `verified` to root's. If it has changed, first withdraws what relied on the previous keys.
 fn save_trust(
     session: &Session,
+    server: &Address,
     trust: &TrustStore,
     verified: TrustStore,
     changed: &mut ChangeFlag,
@@ -248,8 +270,13 @@ fn save_trust(
     trust.save(&session.layout)?;
     changed.mark_if(is_changed);
     session.update_root_trust(|root| {
-        changed.mark_if(verified.clone().limited_to(root) != verified);
-        root.add(verified);
+        let is_known = verified.clone().limited_to(&root.servers) == verified;
+        changed.mark_if(!is_known || !root.allows_name(server));
+        // A key that has just been replaced may have listed false members.
+        if is_changed {
+            root.servers = root.servers.clone().limited_to(trust);
+        }
+        root.add(server, verified);
     })
 }
 

@@ -34,18 +34,9 @@ pub fn drop_privileges(session: &mut Session, adds_server: bool) -> Result<(), E
     if session.options.password_file.is_some() {
         session.credentials(LoginAs::Caller)?;
     }
-    if !session.is_service_user {
-        let opened = RootTrust::open(&session.layout, adds_server);
-        session.root_trust = if adds_server { Some(opened?) } else { opened.ok() };
-    }
+    let opened = RootTrust::open(&session.layout, adds_server);
+    session.root_trust = if adds_server { Some(opened?) } else { opened.ok() };
     become_service_user(session)
-}
-
-/// Whether this process runs as the service user. Where there is none, any user but root takes its place.
-pub fn is_service_user() -> bool {
-    let own = geteuid();
-    let is_own = |user: Option<User>| user.is_none_or(|user| user.uid == own);
-    !own.is_root() && User::from_name(SERVICE).is_ok_and(is_own)
 }
 
 /// Switches from root to the service user for a read-only command, without changing any file's owner.
@@ -125,9 +116,7 @@ fn reject_foreign_link(tree: &Path) -> Result<(), Error> {
     match fs::symlink_metadata(tree) {
         Ok(metadata) if metadata.is_symlink() && metadata.uid() != 0 => Err(Error::refused(
             format!("refusing to follow symbolic link {}: it is not owned by root", tree.display()),
-            [&format!(
-                "to run the command as {SERVICE} instead of root, prefix it with `sudo -u {SERVICE}`"
-            )],
+            [&format!("if you have created it, run `chown -h root {}`", tree.display())],
         )),
         _ => Ok(()),
     }

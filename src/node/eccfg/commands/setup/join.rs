@@ -50,7 +50,7 @@ pub fn run(
     }
     ensure_not_active_member(&mut remote, &own_name(session)?, key)?;
     join(session, &mut remote, key)?;
-    session.update_root_trust(|root| *root = root.clone().with_keys([(key, None)]))?;
+    session.update_root_trust(|root| root.add_member((key, None)))?;
     result.changed.mark();
     result.restart_required = true;
     Ok(())

@@ -42,7 +42,7 @@ pub fn run(
     // If one of the former servers came back, it would serve another history.
     KnownMembers::default().save(&session.layout)?;
     verified.save(&session.layout)?;
-    session.update_root_trust(|root| *root = verified)?;
+    session.update_root_trust(|root| root.replace(&server, verified))?;
     working_copy.set_server(&lock, &format!("https://{server}"))?;
     if session.cluster_boot()?.is_some_and(|boot| boot.repo != [RepoSource::Auto]) {
         let file = session.layout.cluster_boot();
