@@ -34,14 +34,18 @@ pub fn pull(context: Context<'_>, mode: UpdateMode) -> Result<(), Error> {
 
     // A bad release must not stay live because it has cut the node off, or has made the update fail.
     if may_have_prevented_checks(&error)
-        && let Err(rejection) =
-            until_decided(context, || monitor::check_without_server(context, mode))
+        && let Err(rejection) = check_until_decided(context, mode)
         && rejection.to_string() != error.to_string()
     {
         context.emit(AgentEvent::Failed(&error));
         return Err(rejection);
     }
     Err(error)
+}
+
+/// Checks the mail server without a server, until it is healthy or has been reverted.
+pub fn check_until_decided(context: Context<'_>, mode: UpdateMode) -> Result<UpdateResult, Error> {
+    until_decided(context, || monitor::check_without_server(context, mode))
 }
 
 /// Whether a pull with this error may have ended before it checked the mail server's health.

@@ -250,6 +250,17 @@ fn candidate_is_reverted_on_a_full_disk_without_a_server() {
 }
 
 #[test]
+fn watch_reverts_before_it_exits_over_a_revoked_key() {
+    let site = Site::new(WAVES);
+    site.deploy("a2");
+    succeeds(site.node.run("nodes revoke mta1"));
+    site.poison("a2");
+    let output = site.node.eccfg(&["watch"]).env_remove("ECCFG_RELOAD").output().unwrap();
+    assert!(text(&output).contains("was revoked"), "{}", text(&output));
+    assert_eq!(site.loaded(), "a1 b1", "{}", text(&output));
+}
+
+#[test]
 fn stable_release_is_undone_while_it_keeps_filling_the_disk() {
     let site = Site::new(NO_BAKE);
     site.use_commands(&["reload", "health", "check"]);

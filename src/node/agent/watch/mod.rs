@@ -30,7 +30,7 @@ use super::drift::expire_scan;
 use super::heads::poll_heads;
 use super::monitor::{self, Finding};
 use super::probe::status;
-use super::pull::{WAITING_INTERVAL, pull};
+use super::pull::{WAITING_INTERVAL, check_until_decided, pull};
 use super::report::{announce_watch, report_disk_error};
 use super::update::{OlderRevision, Update, UpdateMode, UpdateResult, working_copy_to_update};
 use crate::mail_server::traffic;
@@ -107,7 +107,14 @@ pub fn watch(context: Context<'_>, shutdown: Shutdown, new_host: NewHost<'_>) ->
                 watch.check_without_server();
             }
             // The service manager restarts eccfg as root, which may fix the cause.
-            Err(error) => return Err(error),
+            Err(error) => {
+                // The checks end with the process, so this one waits for theirs and has to come to a decision.
+                let _only_check = watch.shutdown.0.write();
+                if let Err(error) = check_until_decided(context, MODE) {
+                    context.emit(AgentEvent::Failed(&error));
+                }
+                return Err(error);
+            }
         }
         thread::sleep(retry_delays.next());
     }
