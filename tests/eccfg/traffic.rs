@@ -15,7 +15,7 @@ fn failed_reading_is_shown_and_does_not_affect_an_update() {
     assert_eq!(machine.read("notes.txt"), "new\n");
     let shown = machine.ok("nodes mta1");
     let expected = "Traffic:      unknown\n\
-                    Counters:     error: the metrics command exited with status 3: no log\n";
+                    Counters:     error: ECCFG_METRICS exited with status 3: no log\n";
     assert!(shown.contains(expected) && shown.contains("State:        ok"), "{shown}");
 }
 

@@ -301,7 +301,7 @@ fn hanging_check_is_killed_and_counts_as_failed() {
     let output = machine.eccfg(&["pull"]).envs(limit).output().unwrap();
     let printed = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(9), "{printed}");
-    let expected = format!("`sleep 50` timed out after {} s", scaled(2, 30));
+    let expected = format!("ECCFG_CHECK timed out after {} s", scaled(2, 30));
     assert!(printed.contains(&expected), "{printed}");
     assert_eq!(machine.read("x.conf"), "1\n");
 }

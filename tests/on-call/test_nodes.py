@@ -28,7 +28,7 @@ class Nodes(TestCase):
         browser = self.browser.open("/console/nodes").press("1 failed")
         self.assertEqual(len(browser.all("tbody tr")), 1)
         text = browser.press("mta1").text
-        for part in ["$ ec_console config reload", "unknown gateway", "default r3 Use the new gateway", "hostmaster",
+        for part in ["ECCFG_RELOAD exited with status", "unknown gateway", "default r3 Use the new gateway", "hostmaster",
                      "rejected", "Undo r3"]:
             self.assertIn(part, text)
         files = self.server.get("/subclusters/default/files?node=mta1&r=2")

@@ -14,7 +14,6 @@ const MAX_REVISIONS: usize = 2;
 const MAX_NOTES: usize = 2;
 const MAX_NOTE: usize = 200;
 const MAX_NAME: usize = 64;
-const MAX_COMMAND: usize = 200;
 const MAX_OUTPUT: usize = 4 << 10;
 const MAX_OUTPUT_LINES: usize = 100;
 const MAX_EXCERPT: usize = 600;
@@ -74,7 +73,8 @@ pub struct NodeFailure {
     pub stage: FailureStage,
     /// The new revisions that the node rejected. Empty if it kept the files.
     pub revisions: Vec<SubclusterRevision>,
-    /// The shell command line. Empty if no command failed.
+    /// The variable that sets the command, such as `ECCFG_RELOAD`, or the name of a built-in one. Empty if no command
+    /// failed.
     pub command: String,
     /// The exit status, or `None` if the command was killed or could not be started. It can be 0, because the mail
     /// server reports some errors only in its output.
@@ -135,7 +135,7 @@ impl NodeFailure {
         let is_explained = self.exit_status.is_some() && !self.output.is_empty();
         let mut details = self.output.clone();
         if !is_explained && !self.command.is_empty() {
-            details.push(format!("`{}` {}", self.command, self.outcome()));
+            details.push(format!("{} {}", self.command, self.outcome()));
         }
         details.extend_from_slice(&self.notes);
         details
@@ -144,6 +144,12 @@ impl NodeFailure {
     /// The details on one line.
     pub fn cause(&self) -> String {
         self.details().iter().map(|line| line.trim()).collect::<Vec<_>>().join("; ")
+    }
+
+    /// The command, its outcome and the last line of its output.
+    pub fn last_line(&self) -> String {
+        let last = self.truncated().output.pop().map(|line| format!(": {line}"));
+        format!("{} {}{}", self.command, self.outcome(), last.unwrap_or_default())
     }
 
     /// The stage and the cause on one line, for a view that already names the revision.
@@ -192,7 +198,7 @@ impl NodeFailure {
             .map(|note| shorten_to_bytes(&printable_line(note), MAX_NOTE));
         Self {
             revisions: revisions.collect(),
-            command: shorten_to_bytes(&mask(&printable_line(&self.command)), MAX_COMMAND),
+            command: shorten_to_bytes(&printable_line(&self.command), MAX_NAME),
             output: self.limited_output(max_bytes, max_lines),
             notes: notes.collect(),
             ..*self
@@ -215,7 +221,7 @@ mod tests {
     fn failure(output: &[&str]) -> NodeFailure {
         NodeFailure {
             stage: FailureStage::Health,
-            command: "probe".into(),
+            command: "ECCFG_HEALTH".into(),
             exit_status: Some(1),
             output: output.iter().map(ToString::to_string).collect(),
             ..NodeFailure::default()
@@ -237,9 +243,9 @@ mod tests {
     #[test]
     fn reason_names_the_command_only_if_its_output_is_not_enough() {
         assert_eq!(failure(&["a", " b"]).reason(), "health check failed: a; b");
-        assert_eq!(failure(&[]).cause(), "`probe` exited with status 1");
+        assert_eq!(failure(&[]).cause(), "ECCFG_HEALTH exited with status 1");
         let hung = NodeFailure { exit_status: None, timeout: Some(5), ..failure(&[]) };
-        assert_eq!(hung.cause(), "`probe` timed out after 5 s");
+        assert_eq!(hung.cause(), "ECCFG_HEALTH timed out after 5 s");
     }
 
     #[test]

@@ -106,7 +106,8 @@ fn failed_reload_is_shown_until_it_succeeds() {
     assert!(row.ends_with("  failed") && !row.contains(" of "), "{row}");
     assert!(printed.contains("\nmta2: reload failed\n  no memory\n"), "{printed}");
     let details = one.fails(1, "nodes mta2");
-    let failure = "Command:      echo no memory; false\nResult:       exited with status 1\nOutput:\n  no memory\n";
+    let failure =
+        "Command:      ECCFG_RELOAD\nResult:       exited with status 1\nOutput:\n  no memory\n";
     assert!(details.contains(failure), "{details}");
     let json = String::from_utf8(one.run("nodes --failed --format json").stdout).unwrap();
     let row = &checked_json("eccfg nodes", &json)[0];

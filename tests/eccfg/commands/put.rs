@@ -76,7 +76,7 @@ fn nothing_is_saved_if_the_running_command_fails() {
     let machine = Machine::of(&server);
     for (command, reason) in [
         ("echo not running >&2; exit 1", "not running"),
-        ("true", "`true` printed nothing"),
+        ("true", "--running-command printed nothing"),
         ("echo half; exit 1", "half"),
     ] {
         let output = machine

@@ -82,7 +82,7 @@ impl<'a> TreeCheck<'a> {
         };
         let dump = ShellCommand {
             time_limit: DUMP_TIMEOUT,
-            ..ShellCommand::new(self.context, "dump", DUMP_PROGRAM)
+            ..ShellCommand::new(self.context, DUMP_PROGRAM, DUMP_PROGRAM)
         };
 
         // An explanation counts as a failure of the command, because only the output of a failure is redacted.
@@ -123,7 +123,7 @@ impl TreeValidator for TreeCheck<'_> {
         let command = ShellCommand {
             variable: Some((TREE_VARIABLE, tree)),
             time_limit: TIME_LIMIT.get(),
-            ..ShellCommand::new(self.context, "check", &self.command)
+            ..ShellCommand::new(self.context, VARIABLE, &self.command)
         };
         self.failed_on_full_disk.set(false);
         let product = known_product(self.context).unwrap_or(Product::MailServer);

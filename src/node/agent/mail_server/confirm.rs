@@ -19,7 +19,7 @@ use nix::libc::O_NOFOLLOW;
 use super::console::{self, installed_console_command};
 use super::duravip;
 use super::loaded::PendingLoad;
-use super::reload::reload_command;
+use super::reload::{self, reload_command};
 use super::shell::{CommandFailure, ShellCommand, configured_command, has_succeeded};
 use super::traffic::around_reload;
 use crate::drift::record_installed_edits;
@@ -113,7 +113,7 @@ impl<'a> MailServer<'a> {
     pub fn restore(&self, time_limit: Duration) -> Result<(), Box<NodeFailure>> {
         let Some(line) = &self.restore else { return Ok(()) };
         self.context.emit(AgentEvent::Restoring);
-        let result = ShellCommand::new(self.context, "restore", line).run(has_succeeded);
+        let result = ShellCommand::new(self.context, RESTORE_VARIABLE, line).run(has_succeeded);
         result.map_err(|failure| failure.at_stage(FailureStage::Reload))?;
         self.wait_for_health(time_limit, || Ok(())).map(drop)
     }
@@ -146,7 +146,7 @@ impl<'a> MailServer<'a> {
 
     fn run_restart(&self, line: &str) -> Result<(), Box<NodeFailure>> {
         self.context.emit(AgentEvent::Restarting);
-        let result = ShellCommand::new(self.context, "restart", line).run(has_succeeded);
+        let result = ShellCommand::new(self.context, RESTART_VARIABLE, line).run(has_succeeded);
         result.map(drop).map_err(|failure| failure.at_stage(FailureStage::Reload))
     }
 
@@ -173,8 +173,8 @@ impl<'a> MailServer<'a> {
 
     /// Runs the reload command once. If it is the console's, its response is recorded and decides the result.
     fn run_reload(&self, time_limit: Duration) -> Result<(), Box<NodeFailure>> {
-        let command =
-            ShellCommand { time_limit, ..ShellCommand::new(self.context, "reload", &self.reload) };
+        let command = ShellCommand::new(self.context, reload::VARIABLE, &self.reload);
+        let command = ShellCommand { time_limit, ..command };
         if !self.reloads_by_console() {
             return command
                 .run(has_succeeded)
@@ -283,8 +283,8 @@ impl<'a> MailServer<'a> {
 
     /// Runs the site's own health check, and records any drift that it prints.
     fn run_health_command(&self, line: &str, time_limit: Duration) -> Result<(), CommandFailure> {
-        let output = ShellCommand { time_limit, ..ShellCommand::new(self.context, "health", line) }
-            .run(has_succeeded)?;
+        let command = ShellCommand::new(self.context, HEALTH_VARIABLE, line);
+        let output = ShellCommand { time_limit, ..command }.run(has_succeeded)?;
         record_installed_edits(self.context, &output.stdout);
         // Only the console can tell the cluster manager from a mail server, so it is asked if that is unknown or
         // after a load. Its response does not affect the health.
@@ -298,7 +298,7 @@ impl<'a> MailServer<'a> {
     fn ask_version(&self, time_limit: Duration) -> Result<(), CommandFailure> {
         let Some(line) = &self.version else { return Ok(()) };
         let command =
-            ShellCommand { time_limit, ..ShellCommand::new(self.context, "health", line) };
+            ShellCommand { time_limit, ..ShellCommand::new(self.context, CONSOLE_PROGRAM, line) };
         command
             .run(|output| has_succeeded(output) && console::record_version(self.context, output))
             .map(drop)

@@ -52,7 +52,7 @@ pub fn announce(context: Context<'_>) -> Result<(), Box<NodeFailure>> {
     if let Ok(Some(line)) = installed_console_command(context, request) {
         let command = ShellCommand {
             time_limit: HEALTH_TIMEOUT,
-            ..ShellCommand::new(context, "announce", &line)
+            ..ShellCommand::new(context, request, &line)
         };
         let result =
             command.run(|output| output.status.success() && !is_console_error(&answer_of(output)));

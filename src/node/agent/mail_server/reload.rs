@@ -80,7 +80,7 @@ pub fn run_hook(
 ) -> Result<(), Box<NodeFailure>> {
     let input = String::from_iter(changed.iter().flat_map(|path| [path, "\n"]));
     let command =
-        ShellCommand { input: input.as_bytes(), ..ShellCommand::new(context, "hook", line) };
+        ShellCommand { input: input.as_bytes(), ..ShellCommand::new(context, HOOK, line) };
     let result = command.run(|output| output.status.success());
     result.map(drop).map_err(|failure| failure.at_stage(FailureStage::Hook))
 }

@@ -12,7 +12,7 @@ use std::{env, thread};
 
 use ecconfigd_api::{FailureStage, NodeFailure};
 use ecconfigd_base::files::check_visible;
-use ecconfigd_base::message::{Message, ToMessage};
+use ecconfigd_base::message::ToMessage;
 use ecconfigd_base::time::timed;
 use ecconfigd_client::{PASSWORD_VARIABLE, TOKEN_VARIABLE};
 use ecconfigd_momentum::answers::reports_failure;
@@ -60,8 +60,8 @@ pub fn has_program(context: Context<'_>, name: &str) -> bool {
 /// A command line for `sh`.
 pub struct ShellCommand<'a> {
     pub(crate) context: Context<'a>,
-    /// Names the step in the output of `--debug`.
-    pub(crate) purpose: &'a str,
+    /// The variable that sets the command, or else a fixed name. Messages never quote `line`, which may have a password.
+    pub(crate) name: &'a str,
     pub(crate) line: &'a str,
     pub(crate) input: &'a [u8],
     /// An extra environment variable for the command.
@@ -71,21 +71,14 @@ pub struct ShellCommand<'a> {
 
 /// A command that failed, timed out or could not be started.
 #[derive(Debug, thiserror::Error)]
-#[error("{}", self.to_message().text())]
+#[error("{} {}\n{}", .0.command, .0.outcome(), .0.output.join("\n"))]
 pub struct CommandFailure(Box<NodeFailure>);
 
-impl ToMessage for CommandFailure {
-    fn to_message(&self) -> Message {
-        Message::new(format!("`{}` {}", self.0.command, self.0.outcome())).quote(&self.0.output)
-    }
-}
-
 impl CommandFailure {
-    /// The text is redacted here, because it is stored, logged and shortened before it reaches a report.
-    fn new(context: Context<'_>, command: &str, cause: CommandFailureCause) -> Self {
+    /// The output is redacted here, because it is stored, logged and shortened before it reaches a report.
+    fn new(context: Context<'_>, name: &str, cause: CommandFailureCause) -> Self {
         let redactor = redactor(context);
-        let command = String::from_utf8_lossy(&redactor.redact_secrets(command.as_bytes())).into();
-        let mut failure = NodeFailure { command, ..NodeFailure::default() };
+        let mut failure = NodeFailure { command: name.to_owned(), ..NodeFailure::default() };
         match cause {
             CommandFailureCause::Exited(Output { status, stdout, stderr }) => {
                 failure.exit_status = status.code();
@@ -125,8 +118,8 @@ impl From<io::Error> for CommandFailureCause {
 
 impl<'a> ShellCommand<'a> {
     /// Creates a command with no input and a two-minute timeout.
-    pub fn new(context: Context<'a>, purpose: &'a str, line: &'a str) -> Self {
-        Self { context, purpose, line, input: b"", variable: None, time_limit: TIMEOUT }
+    pub fn new(context: Context<'a>, name: &'a str, line: &'a str) -> Self {
+        Self { context, name, line, input: b"", variable: None, time_limit: TIMEOUT }
     }
 
     /// Returns when the command exits, even if a daemon that it started still has its output open.
@@ -134,12 +127,12 @@ impl<'a> ShellCommand<'a> {
     /// # Errors
     /// If the command cannot be started, times out, or does not satisfy `is_success`.
     pub fn run(&self, is_success: impl Fn(&Output) -> bool) -> Result<Output, CommandFailure> {
-        let cause = match timed(format_args!("{}: {}", self.purpose, self.line), || self.output()) {
+        let cause = match timed(self.name, || self.output()) {
             Ok(output) if is_success(&output) => return Ok(output),
             Ok(output) => CommandFailureCause::Exited(with_sandbox_hint(self.line, output)),
             Err(cause) => cause,
         };
-        Err(CommandFailure::new(self.context, self.line, cause))
+        Err(CommandFailure::new(self.context, self.name, cause))
     }
 
     /// Runs the command and collects its output. At the time limit, kills its entire process group.

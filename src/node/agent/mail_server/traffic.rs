@@ -86,13 +86,10 @@ impl CounterSource {
             },
             Self::Command(line) => {
                 let command =
-                    ShellCommand { time_limit, ..ShellCommand::new(context, "metrics", line) };
-                let output = command.run(|output| output.status.success()).map_err(|failure| {
-                    let failure = failure.at_stage(FailureStage::Unknown).truncated();
-                    let cause = failure.output.last().map(|line| format!(": {line}"));
-                    format!("{self} {}{}", failure.outcome(), cause.unwrap_or_default())
-                })?;
-                Ok(output.stdout)
+                    ShellCommand { time_limit, ..ShellCommand::new(context, VARIABLE, line) };
+                let output = command.run(|output| output.status.success());
+                let output = output.map_err(|failure| failure.at_stage(FailureStage::Unknown));
+                Ok(output.map_err(|failure| failure.last_line())?.stdout)
             }
         }
     }
@@ -104,11 +101,10 @@ impl CounterSource {
     }
 }
 
-/// The command line is left out, because a long one would crowd out the cause of a failure.
 impl fmt::Display for CounterSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Command(_) => f.write_str("the metrics command"),
+            Self::Command(_) => f.write_str(VARIABLE),
             Self::Stats(listener) => write!(f, "http://{listener}{STATS_PATH}"),
         }
     }

@@ -42,7 +42,7 @@ impl<'a> ProbeCommand<'a> {
     /// Runs the command once. Runs do not overlap, so that it can use a fixed mailbox.
     pub fn run(&self) -> Result<(), Box<NodeFailure>> {
         let stamp = self.stamp().filter(|stamp| stamp.lock().is_ok());
-        let command = ShellCommand::new(self.context, "probe", &self.line);
+        let command = ShellCommand::new(self.context, VARIABLE, &self.line);
         let result =
             ShellCommand { time_limit: TIMEOUT, ..command }.run(|output| output.status.success());
         if let Some(stamp) = stamp
@@ -62,13 +62,6 @@ impl<'a> ProbeCommand<'a> {
             sleep(ROUND_INTERVAL);
         }
         self.run()
-    }
-
-    /// Runs the command, and describes a failure on one line.
-    pub fn problem(&self) -> Option<String> {
-        let failure = self.run().err()?.truncated();
-        let cause = failure.output.last().map(|line| format!(": {line}"));
-        Some(format!("{VARIABLE} {}{}", failure.outcome(), cause.unwrap_or_default()))
     }
 
     fn stamp(&self) -> Option<File> {

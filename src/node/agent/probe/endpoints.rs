@@ -80,7 +80,7 @@ pub fn installed_listeners(context: Context<'_>) -> Result<Option<Vec<SmtpListen
     let Some(line) = configured_command(context, LISTENERS_VARIABLE)? else { return Ok(None) };
     let refuse =
         |cause: String| Error::refused(format!("{LISTENERS_VARIABLE} failed: {cause}"), []);
-    let command = ShellCommand::new(context, "listeners", &line);
+    let command = ShellCommand::new(context, LISTENERS_VARIABLE, &line);
     let output = ShellCommand { time_limit: LISTENERS_TIMEOUT, ..command }
         .run(|output| output.status.success())
         .map_err(|failure| refuse(failure.at_stage(FailureStage::Probe).truncated().cause()))?;

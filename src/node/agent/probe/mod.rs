@@ -85,9 +85,9 @@ pub fn take_baseline(
     let mut failures: Vec<String> = failed.map(ToString::to_string).collect();
     if let Some(command) = ProbeCommand::of(context) {
         // It has to fail twice, because a transient error would leave the command out of the trial.
-        let problem = command.problem().and_then(|_| command.problem());
-        baseline.has_command = problem.is_none();
-        failures.extend(problem);
+        let failure = command.run().or_else(|_| command.run()).err();
+        baseline.has_command = failure.is_none();
+        failures.extend(failure.map(|failure| failure.last_line()));
     }
     if !failures.is_empty() {
         context.emit(AgentEvent::ProbeFailedBeforeUpdate(&failures));
@@ -212,8 +212,8 @@ pub fn survey(context: Context<'_>, rules: &ProbeRules, listeners: &[SmtpListene
     let round = smtp::run_round(&targets, MAX_REPLY_TIMEOUT, &redactor(context));
     let mut failures: Vec<String> = round.problems().map(ToString::to_string).collect();
     let mut is_only_silent = round.problems().all(|result| result.cause() == Some(smtp::TIMED_OUT));
-    if let Some(problem) = ProbeCommand::of(context).and_then(|command| command.problem()) {
-        failures.push(problem);
+    if let Some(failure) = ProbeCommand::of(context).and_then(|command| command.run().err()) {
+        failures.push(failure.last_line());
         is_only_silent = false;
     }
     ProbeSurvey { endpoints: targets.len(), failures, is_only_silent }

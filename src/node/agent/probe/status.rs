@@ -116,7 +116,8 @@ fn examine(
             problems.push(result.to_string());
         }
     }
-    problems.extend(ProbeCommand::of(context).and_then(|command| command.problem()));
+    let failure = ProbeCommand::of(context).and_then(|command| command.run().err());
+    problems.extend(failure.map(|failure| failure.last_line()));
     status.failures = (!problems.is_empty()).then(|| problems.join("; "));
     let mut passed = ProbeBaseline::new(rules, targets, &round);
     passed.note_public(listeners);

@@ -124,19 +124,19 @@ fn put_running(
 
 /// Runs the command that prints the mail server's running configuration, and returns its output.
 fn read_running(session: &Session, options: &PutOptions) -> Result<Vec<u8>, Error> {
-    let command = match (&options.running_command, session.agent().variable(VARIABLE)?) {
-        (Some(command), _) => command.clone(),
-        (None, Some(command)) => command,
-        (None, None) => console_command(session.agent(), RUNNING_REQUEST)?,
+    let built_in = console_command(session.agent(), RUNNING_REQUEST)?;
+    let (name, command) = match (&options.running_command, session.agent().variable(VARIABLE)?) {
+        (Some(command), _) => ("--running-command", command.clone()),
+        (None, Some(command)) => (VARIABLE, command),
+        (None, None) => (built_in.as_str(), built_in.clone()),
     };
-    let output = ShellCommand::new(session.agent(), "running configuration", &command)
-        .run(has_printed_configuration);
+    let output = ShellCommand::new(session.agent(), name, &command).run(has_printed_configuration);
     let not_saved = |reason: String| {
         Error::refused(format!("cannot save the running configuration: {reason}"), [])
     };
     let content = output.map_err(|failure| not_saved(failure.to_string()))?.stdout;
     if content.is_empty() {
-        return Err(not_saved(format!("`{command}` printed nothing")));
+        return Err(not_saved(format!("{name} printed nothing")));
     }
     Ok(content)
 }

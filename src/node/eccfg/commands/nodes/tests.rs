@@ -42,7 +42,7 @@ fn failed_node(name: &str) -> NodeStatus {
     let failure = NodeFailure {
         stage: FailureStage::Health,
         revisions: vec![SubclusterRevision { subcluster: "default".into(), revision: 14 }],
-        command: "/usr/local/bin/probe-smtp".into(),
+        command: "ECCFG_HEALTH".into(),
         exit_status: Some(1),
         output: vec![
             "cannot bind 10.0.4.17:587: Address already in use".into(),
@@ -100,7 +100,7 @@ Loaded:       revision 13 with global revision 3
 Last seen:    3 s ago from 10.0.4.17
 Version:      1.0.0
 Error:        revision 14 failed its health check
-Command:      /usr/local/bin/probe-smtp
+Command:      ECCFG_HEALTH
 Result:       exited with status 1
 Output:
   cannot bind 10.0.4.17:587: Address already in use

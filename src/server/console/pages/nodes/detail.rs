@@ -115,15 +115,12 @@ fn failure(visit: &Visit, row: &FleetRow<'_>) -> Option<Card> {
 }
 
 fn transcript(failure: &NodeFailure) -> String {
-    let output = failure.output.join("\n");
-    let transcript = match failure.command.as_str() {
-        "" => output,
-        command => {
-            let lines = format!("$ {command}\n{output}");
-            format!("{}\n({})", lines.trim_end(), failure.outcome())
-        }
-    };
-    failure.notes.iter().fold(transcript, |text, note| text + "\n" + &Label::Note.line(note))
+    let mut lines = failure.output.clone();
+    if !failure.command.is_empty() {
+        lines.push(format!("({} {})", failure.command, failure.outcome()));
+    }
+    lines.extend(failure.notes.iter().map(|note| Label::Note.line(note)));
+    lines.join("\n")
 }
 
 fn status(visit: &Visit, row: &FleetRow<'_>) -> Card {
