@@ -161,6 +161,9 @@ fn marker_in_a_secret_is_found_nowhere_on_the_server() {
     succeeds(node.eccfg(&["put", "running", "--running-command", &print]).output().unwrap());
     node.write("default/db.conf", format!("Gateway = \"{MARKER}\" # edited\n"));
     node.write("default/public", format!("{CONTROL}\nedited\n"));
+    // The list of nodes has the names of edited files.
+    node.write(&format!("default/a-{CONTROL}"), "text\n");
+    node.ok(&format!("add default/a-{CONTROL}"));
     // The log has the names of files, but neither their content nor commit messages.
     desk.commit_file(&format!("default/{CONTROL}"), "text\n");
     let check = "cd \"$ECCFG_TREE/default\"; cat public db.conf; exit 1";
@@ -168,7 +171,7 @@ fn marker_in_a_secret_is_found_nowhere_on_the_server() {
     assert!(!pull.status.success(), "{}", text(&pull));
     assert!(desk.ok("secret show default/db.conf").contains(MARKER));
 
-    let failure = format!("with the uncommitted edits: {CONTROL}");
+    let failure = "with the uncommitted edits: ECCFG_CHECK exited with status 1";
     let mut paths = [file_pages("default/db.conf.age"), file_pages("default/public")].concat();
     paths.retain(|path| !path.starts_with("edit") || !path.ends_with(".age"));
     paths.extend(
@@ -177,8 +180,8 @@ fn marker_in_a_secret_is_found_nowhere_on_the_server() {
     );
     paths.push("search?s=default&q=marker".to_owned());
     let places = [
-        ("mails", mail.wait_for(&failure)),
-        ("webhooks", webhook.wait_for(&failure)),
+        ("mails", mail.wait_for(failure)),
+        ("webhooks", webhook.wait_for(failure)),
         ("objects", server.bare("default", &["cat-file", "--batch-all-objects", "--batch"])),
         ("running", server.bare("default", &["log", "--patch", "running"])),
         ("replication log", all_files(&server.state("cluster"))),
@@ -194,6 +197,52 @@ fn marker_in_a_secret_is_found_nowhere_on_the_server() {
     let metrics = server.curl("/metrics").send().text();
     assert!(metrics.contains("ecconfigd_") && !has(&metrics, MARKER), "{metrics}");
     assert!(has(&BASE64_STANDARD_NO_PAD.encode(format!("x{MARKER}")), MARKER));
+}
+
+#[test]
+fn output_on_a_node_with_secrets_is_shown_only_to_those_who_may_read_them() {
+    const PASSWORD: &str = "plum-Kettle-7-orbit-Wren";
+    let server = Server::start();
+    let [mail, webhook] = subscribe(&server);
+    succeeds(server.ecconfigd(&["users", "add", "--role", "reader", "guest"], PASSWORD));
+    let desk = Machine::named(&server, "mta1");
+    let node = Machine::named(&server, "mta2");
+    let mut add = desk.eccfg(&["secret", "add", "--from", "-", "default/db.key"]);
+    succeeds(run_with_input(&mut add, format!("{MARKER}-and-more\n")));
+    desk.ok("commit -m Key");
+    desk.ok("nodes remove --yes mta1");
+
+    // The node does not recognize a part of a secret.
+    let check = format!("head -c {} $ECCFG_TREE/default/db.key; exit 3 # {CONTROL}", MARKER.len());
+    let pull = node.eccfg(&["pull"]).env("ECCFG_CHECK", check).output().unwrap();
+    assert!(text(&pull).contains(MARKER), "{}", text(&pull));
+    let rollout = "/subclusters/default/rollout";
+    eventually("the stop", || server.curl(rollout).send().json()["state"] == "stopped");
+    // The node still reports the failure once it has its new assignment.
+    node.run("pull --auto");
+    assert!(server.curl(rollout).send().json()["reason"].as_str().unwrap().contains(MARKER));
+    let mut with_key = node;
+    with_key.password = String::new();
+    assert!(text(&with_key.run("rollout status")).contains(MARKER));
+
+    let outcome = "ECCFG_CHECK exited with status 3";
+    let as_guest = |path: &str| {
+        server.curl_anonymous(path).args(["--user", &format!("guest:{PASSWORD}")]).send().text()
+    };
+    let mut public = vec![mail.wait_for(outcome), webhook.wait_for(outcome)];
+    public.push(all_files(&server.state("cluster")));
+    for path in ["/nodes", rollout, "/console/node?name=mta2"] {
+        let shown = server.curl(path).send().text();
+        assert!(has(&shown, MARKER) && !has(&shown, CONTROL), "{path}: {shown}");
+        public.push(as_guest(path));
+    }
+    let others = [&format!("{rollout}/history"), "/console/", "/console/rollout?s=default"];
+    public.extend(others.map(as_guest));
+    for text in &public {
+        assert!(text.contains(outcome) && !has(text, MARKER) && !has(text, CONTROL), "{text}");
+    }
+    let rest = ["/metrics", "/changes", "/console/nodes"].map(as_guest).concat();
+    assert!(!has(&(rest + &server.curl("/audit").send().text() + &server.log()), MARKER));
 }
 
 #[test]

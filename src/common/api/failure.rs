@@ -20,6 +20,7 @@ const MAX_EXCERPT: usize = 600;
 const MAX_EXCERPT_LINES: usize = 10;
 
 const ELLIPSIS: &str = "...";
+const HIDDEN: &str = "the output is hidden, because it may contain secrets";
 
 /// The step of an update that failed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -85,6 +86,10 @@ pub struct NodeFailure {
     pub timeout: Option<u64>,
     /// Standard output followed by standard error, split into lines.
     pub output: Vec<String>,
+    /// Whether the node has secrets. A program may have cut or changed one, so that the node could not mask it in
+    /// `output`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub may_quote_secrets: bool,
     /// What else the node knows, such as uncommitted edits that may be the cause.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
@@ -141,9 +146,29 @@ impl NodeFailure {
         details
     }
 
-    /// The details on one line.
+    /// The failure as everybody may see it.
+    pub fn without_secrets(&self) -> Self {
+        let mut public = Self { may_quote_secrets: false, ..self.clone() };
+        if self.may_quote_secrets && !self.output.is_empty() {
+            public.output.clear();
+            public.notes.insert(0, HIDDEN.to_owned());
+        }
+        public
+    }
+
+    /// Whether [`Self::without_secrets`] has removed the output.
+    pub fn has_hidden_output(&self) -> bool {
+        self.notes.iter().any(|note| note == HIDDEN)
+    }
+
+    /// The details on one line. Such lines reach every reader, so they are [without secrets](Self::without_secrets).
     pub fn cause(&self) -> String {
-        self.details().iter().map(|line| line.trim()).collect::<Vec<_>>().join("; ")
+        self.without_secrets()
+            .details()
+            .iter()
+            .map(|line| line.trim())
+            .collect::<Vec<_>>()
+            .join("; ")
     }
 
     /// The command, its outcome and the last line of its output.
@@ -246,6 +271,14 @@ mod tests {
         assert_eq!(failure(&[]).cause(), "ECCFG_HEALTH exited with status 1");
         let hung = NodeFailure { exit_status: None, timeout: Some(5), ..failure(&[]) };
         assert_eq!(hung.cause(), "ECCFG_HEALTH timed out after 5 s");
+    }
+
+    #[test]
+    fn output_that_may_quote_secrets_is_only_in_the_details() {
+        let failure = NodeFailure { may_quote_secrets: true, ..failure(&["hunter2"]) }.truncated();
+        assert_eq!(failure.details(), ["hunter2"]);
+        assert_eq!(failure.cause(), format!("ECCFG_HEALTH exited with status 1; {HIDDEN}"));
+        assert_eq!(failure.without_secrets().last_line(), "ECCFG_HEALTH exited with status 1");
     }
 
     #[test]

@@ -258,6 +258,9 @@ pub fn record_failure(record: &mut AgentState, error: Option<&Error>) {
     record.failure = match (&details, error) {
         (Some(failure), _) => Some(one_line(failure)),
         (None, None | Some(Error::Rejected { .. })) => None,
+        (None, Some(error @ Error::FailingEdits(failure))) => {
+            Some(format!("{}: {}", error.to_message().summary(), failure.cause()))
+        }
         (None, Some(error)) => Some(error.to_message().without_notes().one_line()),
     };
     record.failure_details = details.map(Box::new);

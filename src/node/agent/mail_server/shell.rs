@@ -81,6 +81,7 @@ impl CommandFailure {
         let mut failure = NodeFailure { command: name.to_owned(), ..NodeFailure::default() };
         match cause {
             CommandFailureCause::Exited(Output { status, stdout, stderr }) => {
+                failure.may_quote_secrets = redactor.has_secrets();
                 failure.exit_status = status.code();
                 failure.signal = status.signal();
                 for stream in [stdout, stderr].map(|stream| redactor.redact(&stream)) {

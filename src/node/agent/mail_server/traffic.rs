@@ -89,7 +89,7 @@ impl CounterSource {
                     ShellCommand { time_limit, ..ShellCommand::new(context, VARIABLE, line) };
                 let output = command.run(|output| output.status.success());
                 let output = output.map_err(|failure| failure.at_stage(FailureStage::Unknown));
-                Ok(output.map_err(|failure| failure.last_line())?.stdout)
+                Ok(output.map_err(|failure| failure.without_secrets().last_line())?.stdout)
             }
         }
     }

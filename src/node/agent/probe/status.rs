@@ -117,7 +117,7 @@ fn examine(
         }
     }
     let failure = ProbeCommand::of(context).and_then(|command| command.run().err());
-    problems.extend(failure.map(|failure| failure.last_line()));
+    problems.extend(failure.map(|failure| failure.without_secrets().last_line()));
     status.failures = (!problems.is_empty()).then(|| problems.join("; "));
     let mut passed = ProbeBaseline::new(rules, targets, &round);
     passed.note_public(listeners);

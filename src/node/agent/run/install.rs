@@ -188,7 +188,7 @@ impl Run<'_> {
         if self.commands.check.as_ref().is_some_and(TreeCheck::has_failed_on_full_disk) {
             let tree = self.working_copy.paths.tree.display();
             let summary = format!("the configuration check failed, and the disk of {tree} is full");
-            let message = Message::new(summary).quote(failure.details());
+            let message = Message::new(summary).quote(failure.without_secrets().details());
             return Err(Error::refused(message, ["free some disk space and try again"]));
         }
         let with_known_edits = NodeTree { edits: self.memory.current().edits, ..tree };

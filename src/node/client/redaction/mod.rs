@@ -53,6 +53,11 @@ impl Redactor {
         Self { withholds_everything: true, ..Self::default() }
     }
 
+    /// Whether the node has secrets, has had any, or cannot tell.
+    pub fn has_secrets(&self) -> bool {
+        self.withholds_everything || !self.current.is_empty() || !self.retired.is_empty()
+    }
+
     /// Masks the node's secrets, and any private key or password option.
     pub fn redact(&self, text: &[u8]) -> Vec<u8> {
         // Masking only the password in a secret's value would keep the rest from being recognized.

@@ -2,7 +2,7 @@
 
 use std::cell::LazyCell;
 
-use ecconfigd_api::{NodeFailure, NodeReport, TrafficReport};
+use ecconfigd_api::NodeReport;
 
 use super::Redactor;
 use crate::sanitize;
@@ -26,8 +26,9 @@ impl RedactedReport {
             probe,
             warning,
             set_aside,
-            failure,
-            traffic,
+            // Their texts are the output of programs, which is redacted where it is read.
+            failure: _,
+            traffic: _,
             // Servers look these up, and none comes from the files or the output of a program.
             node: _,
             subcluster: _,
@@ -39,36 +40,9 @@ impl RedactedReport {
             health_age: _,
             agent: _,
         } = &mut report;
-        let traffic_texts = traffic.as_deref_mut().into_iter().flat_map(|traffic| {
-            let TrafficReport {
-                error,
-                replies,
-                intervals: _,
-                loaded: _,
-                reset: _,
-                estimates_deferrals: _,
-            } = traffic;
-            error.iter_mut().chain(replies.values_mut())
-        });
-        let lines =
-            [error, restart, edited, differs, probe, warning, set_aside].into_iter().flatten();
-        for line in lines.chain(traffic_texts) {
+        let lines = [error, restart, edited, differs, probe, warning, set_aside];
+        for line in lines.into_iter().flatten() {
             *line = sanitize(&redactor.redact_secrets(line.as_bytes()));
-        }
-        if let Some(failure) = failure.as_deref_mut() {
-            let NodeFailure {
-                command,
-                output,
-                notes,
-                stage: _,
-                revisions: _,
-                exit_status: _,
-                signal: _,
-                timeout: _,
-            } = failure;
-            for text in output.iter_mut().chain(notes).chain([command]) {
-                *text = String::from_utf8_lossy(&redactor.redact_secrets(text.as_bytes())).into();
-            }
         }
         Self(report)
     }
@@ -111,9 +85,6 @@ mod tests {
 
     fn body(text: &str, redactor: Redactor) -> String {
         let line = || Some(text.to_owned());
-        let failure =
-            NodeFailure { command: text.into(), output: vec![text.into()], ..Default::default() };
-        let replies = [(ecconfigd_api::GateMetric::Deferred, text.to_owned())].into();
         let report = NodeReport {
             error: line(),
             restart: line(),
@@ -121,8 +92,6 @@ mod tests {
             differs: line(),
             probe: line(),
             warning: line(),
-            failure: Some(failure.into()),
-            traffic: Some(TrafficReport { error: line(), replies, ..Default::default() }.into()),
             ..NodeReport::default()
         };
         String::from_utf8(RedactedReport::new(report, || redactor).to_json()).unwrap()
@@ -135,7 +104,7 @@ mod tests {
             let body = body(&text, Redactor::new(&[SECRET.into()], &[]));
             assert!(!body.contains("hunt"), "{body}");
         }
-        assert_eq!(body(SECRET, Redactor::default()).matches("hunter2").count(), 10);
+        assert_eq!(body(SECRET, Redactor::default()).matches("hunter2").count(), 6);
     }
 
     #[test]

@@ -80,7 +80,7 @@ fn limit_failures(reports: &mut [ReceivedReport]) {
         Vec::from_iter(reports.iter_mut().filter(|received| received.report.failure.is_some()));
     failed.sort_by_key(|received| (!received.has_key(), received.since));
     for received in failed.into_iter().skip(MAX_DETAILED_FAILURES) {
-        received.report.failure = None;
+        received.drop_failure();
     }
 }
 
@@ -99,13 +99,13 @@ fn size(received: &ReceivedReport) -> usize {
         &report.main_file,
     ];
     let names = [&report.node, &report.subcluster, &report.version];
-    let json = serde_json::to_vec(&(names, texts, &report.failure, &report.traffic));
-    ROW_BYTES + json.map_or(0, |json| json.len())
+    let parts = (names, texts, &report.failure, &received.secret_failure, &report.traffic);
+    ROW_BYTES + serde_json::to_vec(&parts).map_or(0, |json| json.len())
 }
 
 fn without_texts(mut received: ReceivedReport) -> ReceivedReport {
+    received.drop_failure();
     let report = &mut received.report;
-    report.failure = None;
     let texts = [
         &mut report.error,
         &mut report.restart,

@@ -3,8 +3,12 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use ecconfigd_api::{NodeReport, Timestamp};
+use ecconfigd_api::{NodeFailure, NodeReport, Timestamp};
+use ecconfigd_momentum::GLOBAL;
+use ecconfigd_policy::access::Action;
 use serde::{Deserialize, Serialize};
+
+use crate::{App, Caller};
 
 /// Identifies a node. The name is not enough, because a cloned machine may still have the original's name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,9 +28,13 @@ impl Sender {
 /// A report with the time and source of its arrival.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReceivedReport {
-    /// The report as the node sent it.
+    /// The report as the node sent it, except for output that may quote secrets. Rollouts, notifications and the log
+    /// are built from this.
     #[serde(flatten)]
     pub report: NodeReport,
+    /// The failure with that output. Only [`Self::failure_for`] gives it out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) secret_failure: Option<Box<NodeFailure>>,
     /// When the report was received.
     pub seen: Timestamp,
     /// When the node was first seen.
@@ -47,9 +55,12 @@ pub struct ReceivedReport {
 
 impl ReceivedReport {
     /// The first report of a node without a key.
-    pub(super) fn new(report: NodeReport, seen: Timestamp, from: Option<IpAddr>) -> Self {
+    pub(super) fn new(mut report: NodeReport, seen: Timestamp, from: Option<IpAddr>) -> Self {
+        let secret_failure = report.failure.clone().filter(|failure| failure.may_quote_secrets);
+        report.failure = report.failure.map(|failure| failure.without_secrets().into());
         Self {
             report,
+            secret_failure,
             seen,
             since: seen,
             own_since: seen,
@@ -58,6 +69,19 @@ impl ReceivedReport {
             key_id: None,
             is_namesake: false,
         }
+    }
+
+    /// The node's failure. It has all of its output if the caller may read all secrets that the node can have.
+    pub fn failure_for(&self, app: &App, caller: &Caller) -> Option<&NodeFailure> {
+        let may_read = |name| caller.may(app, Action::ReadSecrets(name));
+        let knows_global = || may_read(GLOBAL) || app.log.state().secret_keys.of(GLOBAL).is_empty();
+        let is_shown = |_: &_| may_read(&self.report.subcluster) && knows_global();
+        self.secret_failure.as_deref().filter(is_shown).or(self.report.failure.as_deref())
+    }
+
+    pub(super) fn drop_failure(&mut self) {
+        self.report.failure = None;
+        self.secret_failure = None;
     }
 
     /// Whether the node authenticated with its key.

@@ -283,7 +283,7 @@ impl Reports {
         }
         let failures = self.failures.entry(received.has_key()).or_default();
         if *failures == MAX_DETAILED_FAILURES {
-            received.report.failure = None;
+            received.drop_failure();
         }
         *failures += usize::from(received.report.failure.is_some());
         if received.report.traffic.as_ref().is_some_and(|traffic| traffic.intervals.len() > 1) {

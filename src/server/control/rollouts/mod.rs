@@ -27,8 +27,8 @@ mod view;
 use std::time::Duration;
 
 use ecconfigd_api::{
-    AuditAction, ErrorCode, NodeHold, Problem, RolloutAction, RolloutPhase, RolloutRequest,
-    RolloutStatus, RolloutStop,
+    AuditAction, ErrorCode, NodeFailure, NodeHold, Problem, RolloutAction, RolloutPhase,
+    RolloutRequest, RolloutStatus, RolloutStop,
 };
 use ecconfigd_base::message::Message;
 use ecconfigd_base::time::duration;
@@ -92,6 +92,29 @@ pub fn restrict_stop(stop: &mut RolloutStop, may_read: &dyn Fn(&str) -> bool) {
         if let Some(verdict) = &mut stop.gates {
             verdict.nodes = Default::default();
             verdict.results.clear();
+        }
+    }
+}
+
+/// Adds the output that the caller may see, but that no stop stores because it may quote secrets. It is known only
+/// while the nodes report the same failures.
+pub async fn add_secret_output(app: &App, caller: &Caller, stop: &mut RolloutStop) {
+    // Collecting the reports waits for every member.
+    let mut failures = stop.nodes.iter().filter_map(|failed| failed.failure.as_deref());
+    let may_read = caller.may(app, Action::ReadSecrets(&stop.subcluster));
+    if !may_read || !failures.any(NodeFailure::has_hidden_output) {
+        return;
+    }
+    let all = app.nodes.collect().await;
+    for failed in &mut stop.nodes {
+        let same = all.reports.iter().find(|received| {
+            let excerpt = || Some(received.report.failure.as_ref()?.excerpt().into());
+            received.report.node == failed.node && excerpt() == failed.failure
+        });
+        if let Some(failure) = same.and_then(|received| received.failure_for(app, caller)) {
+            let failure = NodeFailure { may_quote_secrets: false, ..failure.excerpt() };
+            failed.reason = failure.reason();
+            failed.failure = Some(failure.into());
         }
     }
 }

@@ -107,7 +107,7 @@ fn write_list(
                 Some(name) => format!("the details require access to subcluster {name}"),
                 None => error,
             }),
-            failure: report.failure.clone().filter(|_| may_read),
+            failure: received.failure_for(app, caller).filter(|_| may_read).cloned().map(Box::new),
             restart: report.restart.clone(),
             uncommitted: report.edited.clone(),
             drift: report.differs.clone(),

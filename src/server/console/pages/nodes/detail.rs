@@ -87,7 +87,7 @@ fn failure(visit: &Visit, row: &FleetRow<'_>) -> Option<Card> {
     let report = &row.received.report;
     let kept =
         in_stop.filter(|_| report.error.is_none()).and_then(|failed| failed.failure.as_deref());
-    let details = report.failure.as_deref().or(kept);
+    let details = row.received.failure_for(&visit.app, &visit.visitor.caller).or(kept);
     let mut heading = details.map_or("update failed".to_owned(), NodeFailure::summary);
     heading[..1].make_ascii_uppercase();
     let mut card = Card::new(heading).toned(Tone::Bad);

@@ -34,6 +34,9 @@ async fn status_for(app: &Arc<App>, caller: &Caller, name: &str) -> RolloutStatu
         // A command has already been executed, so a busy server must not fail the request.
         status.includes = app.pools.reads.run_for(caller, read).await.unwrap_or_default();
     }
+    if let Some(stop) = &mut status.stop {
+        rollouts::add_secret_output(app, caller, stop).await;
+    }
     restrict(&mut status, &|name| caller.may(app, Action::ReadFiles(name)));
     status
 }
