@@ -323,6 +323,13 @@ impl App {
     /// # Errors
     /// The policy's reason for the denial.
     pub fn authorize(&self, actor: Actor<'_>, action: Action<'_>) -> Result<(), Error> {
+        // Its key stays valid for an undelete, but nobody looks after such a node anymore.
+        if let (Actor::Node { subcluster, .. }, Action::ReadSecrets(_)) = (actor, action)
+            && !self.log.state().has_subcluster(subcluster)
+        {
+            let text = format!("cannot read secrets: subcluster {subcluster} does not exist");
+            return Err(Error::Forbidden(text.into()));
+        }
         Ok(access::authorize(actor, action, &self.settings.borrow())?)
     }
 

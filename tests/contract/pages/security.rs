@@ -298,3 +298,18 @@ fn key_reports_for_one_node_in_its_own_subcluster() {
     assert_eq!(row.subcluster, "west");
     assert_eq!(row.error.as_deref(), Some("forged"));
 }
+
+#[test]
+fn node_reads_no_secrets_while_its_subcluster_is_deleted() {
+    let site = Site::new();
+    let token = site.as_root("token --node mta1 --subcluster west");
+    let Theft { credentials, key, .. } = site.node(&token, "mta1", "west");
+    let request = json!({ "commit": site.status("global")["commit"], "paths": ["dkim.key"] });
+    let read = || -> Result<Value, Error> {
+        let mut remote = site.connect(&credentials, key.as_ref());
+        remote.send(Method::POST, "/subclusters/global/secrets", &request)
+    };
+    read().unwrap();
+    site.server.curl("/subclusters/west").method("DELETE").json();
+    assert!(read().unwrap_err().to_string().contains("subcluster west does not exist"));
+}
