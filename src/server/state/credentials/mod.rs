@@ -168,13 +168,18 @@ impl State {
     }
 
     /// Ends the tokens and admissions whose chain is broken, so that they use up no budget, and no promotion revives them.
+    /// For the same reason, an API token loses for good the rights that its chain has lost.
     pub(crate) fn remove_orphans(&mut self) {
         let before = self.clone();
         let is_intact = |credential| before.rights_of(&credential, BEFORE_ANY_EXPIRY).is_some();
         let creators = before.node_keys.valid().filter_map(|(_, key)| key.creator.token.as_ref());
         let with_nodes = BTreeSet::from_iter(creators);
         for (id, token) in before.api_tokens.iter() {
-            if is_intact(Credential::ApiToken(id.clone())) {
+            let credential = Credential::ApiToken(id.clone());
+            if let Some(rights) = before.rights_of(&credential, BEFORE_ANY_EXPIRY) {
+                if rights != token.rights {
+                    self.api_tokens.update(id, |token| token.rights = rights);
+                }
                 continue;
             }
             // Changing the password is a victim's first reaction, and must not put the thief's nodes out of reach.

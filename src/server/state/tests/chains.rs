@@ -352,8 +352,10 @@ fn child_has_no_more_rights_than_its_creator_or_its_account() {
     set_rights(state, PROGRAM, limited_to(&["west"]));
     set_rights(state, "postmaster", Rights { role: Role::Reader, ..Rights::ALL });
     let both = Rights { role: Role::Reader, ..limited_to(&["west"]) };
-    assert_eq!(state.rights_of(&token, 0), Some(both));
+    assert_eq!(state.rights_of(&token, 0), Some(both.clone()));
     set_rights(state, "postmaster", Rights::ALL);
+    set_rights(state, PROGRAM, Rights::ALL);
+    assert_eq!(state.rights_of(&token, 0), Some(both), "a promotion revives no API token");
     assert_eq!(state.unused_join_tokens(0).count(), 0, "a promotion revives no join token");
 }
 

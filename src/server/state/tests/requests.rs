@@ -100,8 +100,12 @@ fn facts(state: &State) -> Facts {
         facts.insert(format!("password/{name}"), account.hash().unwrap().to_owned());
     }
     // Each token is named after the password that has created it.
-    let tokens = state.api_tokens.iter().filter(|(id, _)| has_intact_chain(state, id));
-    facts.extend(tokens.map(|(id, token)| (format!("token/{id}"), token.hash.clone())));
+    for (id, token) in state.api_tokens.iter().filter(|(id, _)| has_intact_chain(state, id)) {
+        facts.insert(format!("token/{id}"), token.hash.clone());
+        if token.rights.role == Role::Administrator {
+            facts.insert(format!("token/{id}/administers"), token.hash.clone());
+        }
+    }
     facts.extend(state.node_keys.valid().map(|(id, _)| ("node".to_owned(), id.clone())));
     facts.extend(
         state
@@ -125,7 +129,7 @@ fn logins(state: &State) -> Vec<Login> {
         logins.push(login(password(state, name), needs, i64::MAX));
     }
     for (id, token) in state.api_tokens.iter().filter(|(id, _)| has_intact_chain(state, id)) {
-        let needs = vec![format!("role/{}", token.account), format!("token/{id}")];
+        let needs = vec![format!("token/{id}"), format!("token/{id}/administers")];
         logins.push(login(Credential::ApiToken(id.clone()), needs, token.expires));
     }
     for (id, _) in state.node_keys.valid() {
@@ -208,9 +212,15 @@ fn plan(
         Wish::CreateToken => {
             let Credential::Password { account, .. } = sender else { return None };
             let hash = state.accounts.get(account)?.hash()?.to_owned();
-            let sets = vec![(format!("token/{unique}"), Some(hash.clone()))];
+            let rights = state.accounts.get(account)?.rights.clone();
+            let administers = (rights.role == Role::Administrator).then(|| hash.clone());
+            let sets = vec![
+                (format!("token/{unique}"), Some(hash.clone())),
+                (format!("token/{unique}/administers"), administers),
+            ];
             let token = ApiToken {
                 hash,
+                rights,
                 created: now,
                 expires: now + TOKEN_LIFETIME,
                 ..api_token(state, account, &unique)
@@ -226,7 +236,8 @@ fn plan(
         Wish::RevokeToken => {
             let (id, _) = state.api_tokens.iter().find(|(id, _)| has_intact_chain(state, id))?;
             let change = ApiTokenChange::Revoke { ids: [id.clone()].into(), revokes_nodes: false };
-            (Command::ChangeApiTokens(change), vec![(format!("token/{id}"), None)])
+            let ended = [format!("token/{id}"), format!("token/{id}/administers")];
+            (Command::ChangeApiTokens(change), ended.map(|fact| (fact, None)).into())
         }
         Wish::RegisterNode => {
             let replaces = Some(ANY_KEY.into());
@@ -385,6 +396,15 @@ fn set_fact(facts: &mut Facts, fact: &str, value: Option<String>) {
     // Tokens end with their password.
     if fact.starts_with("password/") && old != value {
         facts.retain(|other, hash| !other.starts_with("token/") || Some(&*hash) != old.as_ref());
+    }
+    // A demotion reaches them for good.
+    if let Some(name) = fact.strip_prefix("role/")
+        && value.as_deref() == Some("reader")
+    {
+        let password = facts.get(&format!("password/{name}")).cloned();
+        facts.retain(|other, hash| {
+            !other.ends_with("/administers") || Some(&*hash) != password.as_ref()
+        });
     }
     facts.extend(value.map(|value| (fact.to_owned(), value)));
 }
