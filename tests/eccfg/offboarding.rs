@@ -89,6 +89,38 @@ fn removing_an_account_shows_and_ends_all_that_it_has_created() {
 }
 
 #[test]
+fn revocation_lists_the_nodes_that_got_the_commits() {
+    let server = Server::start();
+    let node = Machine::named(&server, "mta1");
+    node.write("dkim.key", "private\n");
+    node.ok(&format!("secret add {}", node.conf.join("dkim.key").display()));
+    node.ok("commit -m Key");
+    node.ok("subcluster create west");
+    Machine::new(&server).bootstrap("--node-name mta2 --clustername west");
+    succeeds(as_root(&server, "account add --role administrator --no-password ci"));
+    let impact_of = |line: &str| {
+        let result = succeeds(as_root(&server, &format!("{line} --format json")));
+        serde_json::from_str::<Value>(&result).unwrap()["impact"].clone()
+    };
+    for (subcluster, nodes, secrets) in [
+        (None, json!([]), 0),
+        (Some("west"), json!(["mta2"]), 0),
+        (Some("global"), json!(["mta1", "mta2"]), 1),
+    ] {
+        let token = succeeds(as_root(&server, "token create deploy --account ci"));
+        let git = server.git().at(format!("https://ci:{}@{}/config", token.trim(), server.address));
+        if let Some(subcluster) = subcluster {
+            git.clone_of(subcluster).push_file("script", "text\n");
+        }
+        let impact = impact_of("token revoke ci/deploy");
+        assert_eq!(impact["exposed_nodes"], nodes);
+        assert_eq!(impact["secrets"].as_array().unwrap().len(), secrets);
+    }
+    let removed = succeeds(as_root(&server, "account remove ci"));
+    assert!(removed.contains("Has committed files for the nodes mta1, mta2"), "{removed}");
+}
+
+#[test]
 fn one_person_cannot_approve_through_a_program_or_a_second_account() {
     let server = Server::start();
     succeeds(as_root(&server, "account add --role administrator --force contractor"));

@@ -64,6 +64,8 @@ pub struct Changes {
     pub(crate) committed: StateTable<Change>,
     /// Keyed by `SUBCLUSTER/NAME`, once for each part.
     pub(crate) waiting: StateTable<WaitingChange>,
+    /// Keyed by `SUBCLUSTER/NAME`. Nothing is evicted, or a flood of commits would hide a thief's.
+    pub(crate) committers: StateTable<()>,
 }
 
 impl Change {
@@ -90,6 +92,12 @@ impl Changes {
     pub fn committed_to(&self, subcluster: &str) -> Vec<Change> {
         let prefix = format!("{subcluster}/");
         self.committed.with_prefix(&prefix).map(|(_, change)| change.clone()).collect()
+    }
+
+    /// Whether an account, or `token ACCOUNT/NAME`, has ever committed to a subcluster. The commits of an account include
+    /// those of the tokens and accounts that it has created.
+    pub fn has_committed(&self, name: &str, subcluster: &str) -> bool {
+        self.committers.contains_key(&format!("{subcluster}/{name}"))
     }
 
     /// Like [`Self::ending_at`], in the form that the planner reads.
@@ -132,6 +140,7 @@ impl Changes {
         let prefix = format!("{subcluster}/");
         self.committed.retain_keys(|key| !key.starts_with(&prefix));
         self.waiting.retain_keys(|key| !key.starts_with(&prefix));
+        self.committers.retain_keys(|key| !key.starts_with(&prefix));
     }
 
     fn evict_oldest(&mut self, subcluster: &str) {
@@ -175,8 +184,12 @@ pub(crate) fn record_commit(
         name,
         status: ChangeStatus::Committed { number, time },
     };
+    let accounts = state.creator_of(&change.credential).accounts;
     for ChangePart { subcluster, commit, .. } in &change.parts {
         state.changes.committed.insert(format!("{subcluster}/{commit}"), change.clone());
+        for name in accounts.iter().chain([&change.author]) {
+            state.changes.committers.insert(format!("{subcluster}/{name}"), ());
+        }
     }
     if number.is_multiple_of(EVICTION_INTERVAL) {
         let names: Vec<String> = state.subcluster_names().cloned().collect();

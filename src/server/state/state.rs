@@ -105,13 +105,14 @@ impl State {
     pub const WAITING_CHANGES: &str = "waiting_changes";
 
     /// All tables, with their names on disk.
-    fn tables(&mut self) -> [(&'static str, &mut dyn StoredTable); 24] {
+    fn tables(&mut self) -> [(&'static str, &mut dyn StoredTable); 25] {
         [
             (Self::SUBCLUSTERS, &mut self.subclusters),
             ("refs", &mut self.refs),
             ("overrides", &mut self.overrides),
             ("committed_changes", &mut self.changes.committed),
             (Self::WAITING_CHANGES, &mut self.changes.waiting),
+            ("committers", &mut self.changes.committers),
             ("deleted", &mut self.deleted),
             (Self::ACCOUNTS, &mut self.accounts),
             (Self::ADMISSIONS, &mut self.admissions.0),

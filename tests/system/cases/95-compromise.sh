@@ -113,7 +113,7 @@ check "the intruder commits to global" at cm1 commit "$WORK/intruder" planted.tx
 
 blocks=$WORK/break-in-$$
 read_blocks security.md "After a break-in"
-check_equal 10 "$(find "$blocks" -type f | wc -l)" "docs/security.md has the expected command blocks"
+check_equal 11 "$(find "$blocks" -type f | wc -l)" "docs/security.md has the expected command blocks"
 read_continuously &
 clients=$!
 
@@ -174,6 +174,10 @@ check_code 1 "the planted file is gone" at cm1 in_host test -e /opt/msys/eceleri
 check "review the changes" at cm1 block 10 "$new_secret" "$new_secret"
 last_output_has 'of the intruder' >"$WORK/log" || true
 check "the log shows the intruder's commit" test -s "$WORK/log"
+at cm1 in_host cat /opt/msys/ecelerity/etc/.eccfg/key >"$stolen/node.key"
+check "replace the node's key" at cm1 block 11 "$new_secret"
+check_code 1 "the node's key has changed" [ "$(cat "$stolen/node.key")" = "$(at cm1 in_host cat /opt/msys/ecelerity/etc/.eccfg/key)" ]
+check "cm1's node pulls with the new key" at cm1 pulls
 touch "$WORK/clients-end"
 wait "$clients"
 check_code 1 "clients were served throughout" test -s "$WORK/clients-failed"

@@ -26,10 +26,13 @@ pub struct RevocationImpact {
     /// The nodes that the credential, or one of those accounts, has registered. Their keys stay valid unless they are
     /// revoked too.
     pub nodes: Vec<RegisteredKey>,
+    /// The nodes of each subcluster to which the credential has committed, or all nodes for `global`. A committed
+    /// script could have copied their keys, which stay valid. Nodes without a key are not listed.
+    pub exposed_nodes: Vec<String>,
     /// The servers that the account, or one of those accounts, has admitted. They stay members.
     #[serde(default)]
     pub servers: Vec<String>,
-    /// The secrets that the credential could read, directly or by registering a node.
+    /// The secrets that the credential could read, directly or through a node.
     pub secrets: Vec<ReadableSecrets>,
 }
 
@@ -54,6 +57,9 @@ impl RevocationImpact {
         }
         if !self.nodes.is_empty() {
             facts.push(("Has registered the nodes", self.node_names()));
+        }
+        if !self.exposed_nodes.is_empty() {
+            facts.push(("Has committed files for the nodes", self.exposed_nodes.join(", ")));
         }
         if !self.servers.is_empty() {
             facts.push(("Has admitted the servers", self.servers.join(", ")));

@@ -84,6 +84,10 @@ impl Forecast {
                 .filter(|(_, admission)| admission.admitted_by.contains(name));
             impact.servers = admitted.map(|(server, _)| server.clone()).collect();
         }
+        let exposed = subject.exposed_keys(before);
+        let visible = exposed.filter(|key| planner.actor.sees(key.own_subcluster()));
+        impact.exposed_nodes = visible.map(|key| key.node.clone()).collect();
+        impact.exposed_nodes.sort();
         impact.secrets = readable_secrets(planner, &subject);
 
         let revoked = subject.keys(before).filter(|(_, key)| key.revoked.is_some());
@@ -113,6 +117,21 @@ impl EndingCredential {
             Self::Account { name } => key.creator.accounts.contains(name),
             Self::Token { ids } => key.creator.is_among_tokens(ids),
         })
+    }
+
+    /// The valid keys that a script in one of the subject's commits could have copied.
+    fn exposed_keys<'a>(&self, state: &'a State) -> impl Iterator<Item = &'a NodeKey> {
+        let name = match self {
+            Self::Account { name } => name.clone(),
+            // Namesakes have one label.
+            Self::Token { ids } => {
+                let token = ids.iter().find_map(|id| state.api_tokens.get(id));
+                token.map(|token| limits_of(token).to_string()).unwrap_or_default()
+            }
+        };
+        let is_reached = move |subcluster: &str| state.changes.has_committed(&name, subcluster);
+        let keys = state.node_keys.valid().map(|(_, key)| key);
+        keys.filter(move |key| is_reached(key.own_subcluster()) || is_reached(GLOBAL))
     }
 
     /// Whether whoever has the subject may also have this token.
@@ -150,7 +169,8 @@ fn add_waiting_changes(
     }
 }
 
-/// The subclusters whose secrets the subject can read, or any of the nodes that it has registered or can register.
+/// The subclusters whose secrets the subject can read, also through a node that it can register, has registered or has
+/// committed to.
 fn readable_subclusters(
     planner: &CredentialPlanner<'_>,
     subject: &EndingCredential,
@@ -187,7 +207,7 @@ fn readable_subclusters(
         let Rights { role, subclusters } = rights.as_ref().unwrap_or(&token.rights);
         add_readable_by(Actor::ApiToken { limits: limits_of(token), role: *role, subclusters });
     }
-    for (_, key) in subject.keys(state) {
+    for key in subject.keys(state).map(|(_, key)| key).chain(subject.exposed_keys(state)) {
         readable.extend([key.own_subcluster().to_owned(), GLOBAL.to_owned()]);
     }
     readable

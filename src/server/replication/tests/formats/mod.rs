@@ -118,7 +118,7 @@ fn rows_round_trip() {
         );
     }
     let tables: BTreeSet<_> = lines.lines().map(|line| line.split(' ').next()).collect();
-    assert_eq!(tables.len(), 23, "every table but `origin` has a row");
+    assert_eq!(tables.len(), 24, "every table but `origin` has a row");
     let rows_of = |table: &str| {
         let rows = lines.lines().filter_map(|line| line.strip_prefix(&format!("{table} ")));
         rows.filter_map(|row| row.split_once(' ')).map(|(k, v)| (k.into(), v.into())).collect()
