@@ -63,7 +63,7 @@ fn mistyped_name_does_not_create_an_account() {
 
     let command = format!("{BINARY} passwd editor --root {}", server.root.display());
     for (response, code) in [("n", 64), ("y", 0)] {
-        let mut responses = vec![("Create it? [y/N]", response)];
+        let mut responses = vec![("Create it? (y/n) ", response)];
         if code == 0 {
             responses.extend([("editor: ", password.trim()), ("new password: ", password.trim())]);
         }

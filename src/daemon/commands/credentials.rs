@@ -2,7 +2,7 @@
 //! log instead of over HTTP.
 
 use std::fs;
-use std::io::{ErrorKind, IsTerminal, stderr, stdin};
+use std::io::ErrorKind;
 use std::path::Path;
 
 use ecconfigd_accounts::{self as accounts, ADMIN, AccountEdit, AccountsFile, SERVICE};
@@ -24,7 +24,8 @@ use ecconfigd_control::credentials::{
     Committed, CredentialPlan, CredentialPlanner, api_tokens, join_tokens,
 };
 use ecconfigd_eccfg::{
-    AccountCommand, CredentialService, NewAccountOptions, PasswordOptions, Printer, ServerIdentity,
+    AccountCommand, CredentialService, NewAccountOptions, Output, PasswordOptions, Printer,
+    ServerIdentity,
 };
 use ecconfigd_policy::access::Actor;
 use ecconfigd_replication::is_new_installation;
@@ -299,7 +300,8 @@ pub(crate) fn passwd(
     }
     let PasswordOptions { role, force, name } = options;
     // A new installation has no account whose name could have been mistyped.
-    if !accounts.is_empty() && !may_create && !confirm_creation(&name)? {
+    let question = format!("Account {name} does not exist. Create it?");
+    if !accounts.is_empty() && !may_create && Output::new(false).confirm(question) != Some(true) {
         let missing = accounts::Error::NoAccount(name.clone()).to_message();
         let hint = format!("to create it, run `ecconfigd users add {name}`");
         return Err(Failure::usage(missing.hint(hint)));
@@ -329,16 +331,4 @@ fn check_state(dir: &Path) -> Result<(), Failure> {
                 .hint("if the server's files are elsewhere, add `--root DIR`"),
         )),
     }
-}
-
-/// Asks whether to create an account. Without a terminal, the answer is no.
-fn confirm_creation(name: &str) -> Result<bool, Failure> {
-    if !stdin().is_terminal() || !stderr().is_terminal() {
-        return Ok(false);
-    }
-    print::stderr_line(format_args!("Account {name} does not exist. Create it? [y/N]"));
-    let mut reply = String::new();
-    let read = stdin().read_line(&mut reply);
-    read.map_err(|error| Failure::system(format!("cannot read from the terminal: {error}")))?;
-    Ok(matches!(reply.trim().to_lowercase().as_str(), "y" | "yes"))
 }

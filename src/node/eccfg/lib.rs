@@ -54,6 +54,7 @@ pub use self::credentials::{CredentialService, ServerIdentity};
 pub use self::error::Error;
 pub use self::login::password;
 use self::outcome::Completion;
+pub use self::output::Output;
 pub use self::output::printer::Printer;
 
 // The entries of `error::EXIT_CODES` that can also occur without an `Error`.

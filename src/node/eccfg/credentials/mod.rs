@@ -121,10 +121,7 @@ fn confirm_revocation(
     } else {
         "Continue, and keep the keys of these nodes valid (see --revoke-nodes)?"
     };
-    if output.confirm(question) != Some(true) {
-        return Err(Error::refused(Message::new("canceled").note("nothing was changed"), []));
-    }
-    Ok(())
+    output.confirm_on_terminal(question)
 }
 
 /// Reports what a revocation has left to do.

@@ -33,6 +33,7 @@ pub struct Output {
 }
 
 impl Output {
+    /// Detects the terminal and its colors.
     pub fn new(is_quiet: bool) -> Self {
         Self { is_quiet, colors: Colors::on(&io::stdout()), is_terminal: print::is_terminal() }
     }
@@ -112,6 +113,7 @@ impl Output {
         }
     }
 
+    /// A display for the progress of a transfer.
     pub fn progress(&self) -> ProgressDisplay {
         ProgressDisplay::new(self.is_quiet)
     }
@@ -141,6 +143,18 @@ impl Output {
         Some(matches!(answer.trim(), "y" | "Y" | "yes"))
     }
 
+    /// Asks whether to continue, but only on a terminal.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] unless the user agrees.
+    pub fn confirm_on_terminal(&self, question: impl Display) -> Result<(), Error> {
+        if self.can_prompt() && self.confirm(question) != Some(true) {
+            return Err(Error::refused(Message::new("canceled").note("nothing was changed"), []));
+        }
+        Ok(())
+    }
+
+    /// Whether there is a terminal to ask on.
     pub fn can_prompt(&self) -> bool {
         io::stdin().is_terminal() && io::stderr().is_terminal()
     }
@@ -169,11 +183,8 @@ pub fn require_confirmation(
     if is_confirmed {
         return Ok(());
     }
-    match session.output.confirm(question) {
-        Some(true) => Ok(()),
-        Some(false) => {
-            Err(Error::refused(Message::new("canceled").note("nothing was changed"), []))
-        }
-        None => Err(Error::Unconfirmed("nothing was changed")),
+    if !session.output.can_prompt() {
+        return Err(Error::Unconfirmed("nothing was changed"));
     }
+    session.output.confirm_on_terminal(question)
 }

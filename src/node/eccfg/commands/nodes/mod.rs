@@ -24,8 +24,8 @@ use self::table::node_table;
 use crate::Error;
 use crate::cli::args::NodesOptions;
 use crate::login::LoginAs;
-use crate::output::Output;
 use crate::output::printer::CommandReport;
+use crate::output::{Output, require_confirmation};
 use crate::session::Session;
 
 pub use self::drift::drift;
@@ -217,13 +217,7 @@ pub fn remove(
 fn confirm_removal(session: &Session, row: Option<&NodeStatus>, node: &str) -> Result<(), Error> {
     let Some(row) = row.filter(|row| row.age <= OFFLINE_AFTER.as_secs()) else { return Ok(()) };
     session.output.warn(format_args!("node {node} last reported {} ago", duration(row.age)));
-    match session.output.confirm("Remove it and revoke its key?") {
-        Some(true) => Ok(()),
-        Some(false) => {
-            Err(Error::refused(Message::new("canceled").note("nothing was removed"), []))
-        }
-        None => Err(Error::Unconfirmed("nothing was removed")),
-    }
+    require_confirmation(session, false, "Remove it and revoke its key?")
 }
 
 /// Keeps a node from loading anything.
