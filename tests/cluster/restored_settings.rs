@@ -16,7 +16,9 @@ fn root_lifts_rules_that_lock_everybody_out() {
 
     let restore = |revision| machines.ecconfigd(1, &["restore-settings", revision]);
     assert!(fails(restore("9")).contains("has no revision 9"));
-    assert!(succeeds(restore("1")).contains("Committed revision 4 of global."));
+    let printed = succeeds(restore("1"));
+    let (diff, _) = printed.split_once("Committed revision 4 of global.").expect(&printed);
+    assert!(diff.contains("\n-approval { required = 3 }\n"), "{diff}");
     assert!(succeeds(restore("1")).contains("already apply"));
 
     assert_eq!(machines.read(0, "global/boot/msgc_server.conf"), members);

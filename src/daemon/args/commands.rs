@@ -175,8 +175,8 @@ pub(crate) enum HostCommand {
     /// Restore an earlier global/ecconfigd.conf.
     ///
     /// Use it if the rules lock the administrators out, such as after a break-in.
-    /// Commits the file as it was in REVISION, regardless of approvals and writers. No other file changes,
-    /// and the audit log records it.
+    /// Shows the diff, asks for confirmation on a terminal, and commits the file as it was in REVISION, regardless
+    /// of approvals and writers. No other file changes, and the audit log records it.
     #[command(after_help = examples(&["ecconfigd restore-settings 7"]))]
     RestoreSettings {
         /// A revision of global.

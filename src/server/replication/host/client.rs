@@ -93,6 +93,11 @@ impl HostClient {
         self.call(HostRequest::Import(history), TRANSFER_TIMEOUT)
     }
 
+    /// What [`Self::restore_settings`] would change, as a unified diff.
+    pub fn diff_settings(&self, revision: u64) -> Result<String, HostError> {
+        self.call(HostRequest::DiffSettings { revision }, CHANGE_TIMEOUT)
+    }
+
     /// Commits the settings file of this revision of `global`. Returns the new revision, unless the file is the same.
     pub fn restore_settings(&self, revision: u64) -> Result<Option<u64>, HostError> {
         self.call(HostRequest::RestoreSettings { revision }, CHANGE_TIMEOUT)

@@ -29,6 +29,7 @@ pub(crate) enum HostRequest {
     Submit(Box<Command>),
     Propagate,
     Import(ImportedHistory),
+    DiffSettings { revision: u64 },
     RestoreSettings { revision: u64 },
     Admit { name: String, key: String },
     Remove { name: String },
@@ -138,6 +139,9 @@ pub(crate) async fn execute(
         HostRequest::Import(history) => {
             let import = move || submit::import(&log.member, submission, history);
             encode(run_with_quorum(&local, import).await)
+        }
+        HostRequest::DiffSettings { revision } => {
+            encode(run_with_quorum(&local, move || settings::diff(&log, revision)).await)
         }
         HostRequest::RestoreSettings { revision } => {
             let restore = move || settings::restore(&log, submission, revision);

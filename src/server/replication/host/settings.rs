@@ -4,9 +4,19 @@ use ecconfigd_api::AuditAction;
 use ecconfigd_changes::{NewFiles, PreparedChange, prepare};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::{Author, browse};
+use ecconfigd_settings::SETTINGS_NAME;
 use ecconfigd_state::{AuditEvent, Authority, Operation, SubclusterChange};
 
 use crate::{Error, Log, Submission};
+
+/// The masked diff from the newest settings file to that of this revision of `global`. Blocks.
+pub(super) fn diff(log: &Log, revision: u64) -> Result<String, Error> {
+    let global = log.member.machine.store.get(GLOBAL)?;
+    let newest = global.snapshot().head.map_or(0, |head| head.revision);
+    let mut entries = browse::changed_entries(&global, newest, revision)?;
+    entries.retain(|entry| entry.path == SETTINGS_NAME.as_bytes());
+    Ok(browse::diff(&global, &entries)?.text())
+}
 
 /// Commits the settings file of this revision of `global`, whatever the rules say. Returns the new revision, or `None`
 /// if the file is the same. Blocks.
