@@ -1,11 +1,12 @@
 //! State shared by all commands: paths, node settings and output.
 
-use std::cell::OnceCell;
+use std::cell::{OnceCell, RefCell};
 use std::fs::File;
 use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 
 use ecconfigd_agent::{AgentState, Context, NodeEnvironment, lock};
+use ecconfigd_api::output::FilesResult;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_client::trust::TrustStore;
 use ecconfigd_momentum::ClusterBoot;
@@ -41,6 +42,8 @@ pub struct Session {
     pub verified_server: OnceCell<TrustStore>,
     pub login: LoginCache,
     pub impairment_warning: ImpairmentWarning,
+    /// Set during [`Self::with_agent`].
+    pub agent_result: RefCell<Option<FilesResult>>,
     environment: NodeEnvironment,
 }
 
@@ -82,6 +85,7 @@ impl Session {
             verified_server: OnceCell::new(),
             login: LoginCache::default(),
             impairment_warning: ImpairmentWarning::default(),
+            agent_result: RefCell::default(),
             environment: NodeEnvironment::default(),
         })
     }

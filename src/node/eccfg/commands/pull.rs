@@ -8,7 +8,6 @@ use ecconfigd_worktree::{FileStatus, MergeStrategy};
 
 use crate::Error;
 use crate::cli::args::PullOptions;
-use crate::host::CommandHost;
 use crate::login::registration::warn_if_renamed;
 use crate::session::Session;
 
@@ -35,9 +34,8 @@ pub fn run(
         PullOptions { manual: true, .. } => MergeStrategy::Manual,
         _ => MergeStrategy::Abort,
     };
-    let host = CommandHost::new(session, result);
     if options.dry_run {
-        if preview_pull(host.agent(), strategy)? {
+        if session.with_agent(result, |agent| preview_pull(agent, strategy))? {
             session
                 .output
                 .info("Dry run: no files were changed. To apply these changes, run `eccfg pull`.");
@@ -55,7 +53,7 @@ pub fn run(
         retries_rejected: options.retry,
         joins_wave: options.now,
     };
-    pull(host.agent(), mode)?;
+    session.with_agent(result, |agent| pull(agent, mode))?;
     // Only on a terminal: scripts depend on the original's output.
     if !session.output.can_prompt() {
         return Ok(());

@@ -12,7 +12,6 @@ use hyper::Method;
 use super::retry::Retries;
 use super::{NewRevisions, Submitter, finish, record_revision};
 use crate::Error;
-use crate::host::CommandHost;
 use crate::login::LoginAs;
 use crate::outcome::Completion;
 use crate::output::diagnostics::print_server_messages;
@@ -126,9 +125,10 @@ impl Submitter<'_> {
     }
 
     fn pull(&mut self) -> Result<(), Error> {
-        let host = CommandHost::new(self.session, &mut self.submission.result.local);
+        let result = &mut self.submission.result.local;
+        let pulled = self.session.with_agent(result, |agent| pull(agent, UpdateMode::default()));
         // Not `pull --now`: the newest release may contain other commits that a freeze or a pause is holding back.
-        pull(host.agent(), UpdateMode::default()).map_err(Error::from).inspect_err(|error| {
+        pulled.map_err(Error::from).inspect_err(|error| {
             if !matches!(error, Error::Agent(agent::Error::Reload(_))) {
                 // Printed even with `--quiet`, or the error would suggest that nothing was committed.
                 print::warning("the new revision was committed and will reach the other nodes, but this node could not pull it");

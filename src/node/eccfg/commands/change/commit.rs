@@ -24,7 +24,6 @@ use crate::commit::message::message_or_prompt;
 use crate::commit::next_step::ServerMessages;
 use crate::commit::submission::CommitSubmission;
 use crate::commit::{NewRevisions, PushOutcome, PushedCommit, Submitter, finish, revisions_of};
-use crate::host::CommandHost;
 use crate::login::LoginAs;
 use crate::outcome::Completion;
 use crate::output::diagnostics::print_diagnostics;
@@ -228,8 +227,8 @@ fn conclude(
         && reload_command(session.agent())?.is_some()
     {
         // A commit does not reload the mail server, so the wait would last until this node's next pull.
-        let host = CommandHost::new(session, &mut submission.result.local);
-        pull(host.agent(), UpdateMode::default())?;
+        let result = &mut submission.result.local;
+        session.with_agent(result, |agent| pull(agent, UpdateMode::default()))?;
     } else if has_committed
         && let Err(error) = print_reload_hint(session, working_copy, is_in_rollout)
     {
