@@ -142,6 +142,11 @@ mod server {
     }
 
     #[test]
+    fn every_command_runs_as_the_servers_own_user() {
+        run_on_host(&format!("chown other: /var/ecconfigd\n{ROOT_COMMANDS}"));
+    }
+
+    #[test]
     fn every_command_is_tested_as_root() {
         let lines = ROOT_COMMANDS.lines().filter(|line| line.starts_with("root "));
         let tested: Vec<Vec<String>> =
@@ -388,6 +393,19 @@ mod init_script {
             init status
             init stop
             fails init status"#
+        ));
+    }
+
+    #[test]
+    fn runs_as_the_servers_own_user() {
+        assert_no_escalation(&format!(
+            r#"{SETUP}
+            chown other: /var/ecconfigd
+            "$bin/create_ssl_cert" ecconfigd mgr.example /var/ecconfigd/apache
+            init start
+            grep -q '^Uid:.978' "/proc/$(cat /run/ecconfigd.pid)/status"
+            init stop
+            test -z "$(find /var/ecconfigd /var/log/ecconfigd/ ! -user other)""#
         ));
     }
 

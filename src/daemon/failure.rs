@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind, IsTerminal};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use ecconfigd_accounts::{self as accounts, SERVICE};
+use ecconfigd_accounts as accounts;
 use ecconfigd_backup as backup;
 use ecconfigd_base::json::JsonError;
 use ecconfigd_base::layout::Layout;
@@ -72,7 +72,7 @@ impl Failure {
         };
         let Some(path) = needed.iter().find(is_denied) else { return Ok(()) };
         let message = Message::new(format!("cannot read {}: Permission denied", path.display()))
-            .hint(format!("run this command as root or {SERVICE}"));
+            .hint("run this command as root, or as the owner of that file");
         Err(Self::new(NO_READ_ACCESS, message))
     }
 

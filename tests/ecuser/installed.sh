@@ -26,7 +26,7 @@ sbin=/opt/msys/ecelerity/sbin
 bin=/opt/msys/ecelerity/bin
 init_script=/opt/init.d/ecconfigd
 mkdir -p "$sbin" "$bin" /var/log
-# Normally created by systemd-tmpfiles.
+# Normally created by the package.
 install -d -m 1775 -o root -g ecuser "$etc"
 install -d -m 0755 -o ecuser -g ecuser /var/ecconfigd
 cp "/dev/fd/$programs/ecconfigd" "$sbin"

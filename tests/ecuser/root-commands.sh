@@ -7,6 +7,7 @@ cd /srv/home || exit
 export HOME=/srv/home PATH=$sbin:$bin:$PATH
 echo '[user]' >.gitconfig
 state=/var/ecconfigd
+owner=$(stat -c %U $state)
 
 # Runs a command, and checks its exit code and its output.
 root() { # EXIT_CODE PATTERN ARGUMENT…
@@ -78,4 +79,4 @@ find $state -mindepth 1 -delete
 root 0 '' restore full.tar
 start
 stop
-test -z "$(find $state ! -user ecuser)"
+test -z "$(find $state ! -user "$owner")"

@@ -155,7 +155,7 @@ impl Layout {
         self.root.join("var/ecconfigd-takeover")
     }
 
-    /// State that survives a service restart but not a reboot. systemd-tmpfiles creates it.
+    /// State that survives a service restart but not a reboot. ecconfigd.socket creates it.
     pub fn runtime(&self) -> PathBuf {
         self.root.join("run/ecconfigd")
     }

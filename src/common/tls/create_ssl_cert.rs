@@ -6,7 +6,9 @@ use std::time::SystemTime;
 
 use clap::{Parser, ValueEnum};
 use ecconfigd_base::audit::{self, AuditNotes};
-use ecconfigd_base::files::{Owner, OwnerError, become_user_by_name, is_controlled_by_root};
+use ecconfigd_base::files::{
+    Owner, OwnerError, become_user_by_name, is_controlled_by_root, server_user,
+};
 use ecconfigd_base::help::{examples, exit_status};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::message::{Message, ToMessage};
@@ -34,9 +36,8 @@ pub struct Arguments {
     hostname: String,
     /// Output directory, created if missing (/var/ecconfigd/apache for ecconfigd)
     prefix: PathBuf,
-    /// User who will own the files
-    #[arg(default_value = "ecuser")]
-    user: String,
+    /// User who will own the files [default: ecuser, or for ecconfigd the owner of /var/ecconfigd]
+    user: Option<String>,
     /// Generate a new key even if one exists
     #[arg(long)]
     new_key: bool,
@@ -119,11 +120,20 @@ impl Arguments {
         }
     }
 
+    fn user(&self) -> String {
+        const DEFAULT: &str = "ecuser";
+        match (&self.user, self.service, server_user(&Layout::new("/"), DEFAULT)) {
+            (Some(user), ..) => user.clone(),
+            (None, Service::Ecconfigd, Ok(Some(user))) => user.name,
+            (None, ..) => DEFAULT.to_owned(),
+        }
+    }
+
     /// Creates the certificate and returns a summary to print.
     fn run(self) -> Result<String, Error> {
         audit::remember_operator();
         let names = Names::for_machine(&self.hostname)?;
-        let owner = Owner::account(&self.user, geteuid())?;
+        let owner = Owner::account(&self.user(), geteuid())?;
         let prefix = std::path::absolute(&self.prefix)
             .map_err(|error| Error::Write(self.prefix.clone(), error))?;
         let files = PairFiles::new(&prefix, owner);
@@ -168,7 +178,7 @@ impl Arguments {
         if files.owner.is_some_and(Owner::is_root) {
             return Err(Error::Shared(prefix.to_owned()));
         }
-        Ok(become_user_by_name(&self.user)?)
+        Ok(become_user_by_name(&self.user())?)
     }
 
     /// The key in use, or else the first one in the file. `None` if there is no key or a new one was requested.
@@ -190,8 +200,8 @@ impl Arguments {
             format!("Fingerprint: {}", pair.fingerprint()),
             format!("Valid until: {}", pair.expiry_date()),
             match files.owner {
-                Some(_) => format!("Owner:       {}", self.user),
-                None => format!("Owner:       current user ({} does not exist)", self.user),
+                Some(_) => format!("Owner:       {}", self.user()),
+                None => format!("Owner:       current user ({} does not exist)", self.user()),
             },
             self.service.next_step().to_owned(),
         ];

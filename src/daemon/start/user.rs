@@ -15,8 +15,8 @@ use super::first_start;
 use crate::daemon::args::{Args, HostCommand};
 use crate::daemon::failure::Failure;
 
-/// Switches to the service user when running as root on the system installation. Must be called before any thread is
-/// spawned.
+/// Switches to the owner of the state directory when running as root on the system installation. Must be called before
+/// any thread is spawned.
 pub(crate) fn become_service(args: &mut Args) -> Result<(), Failure> {
     let layout = args.layout();
     if !is_root_on_system_installation(&layout)
@@ -25,8 +25,7 @@ pub(crate) fn become_service(args: &mut Args) -> Result<(), Failure> {
         return Ok(());
     }
     let is_server = args.command.is_none();
-    let failed = |error| Failure::system(format!("cannot switch to user {SERVICE}: {error}"));
-    let Some(user) = User::from_name(SERVICE).map_err(failed)? else {
+    let Some(user) = server_user(&layout)? else {
         if is_server {
             args.warnings.push(format!(
                 "running as root, because the user {SERVICE} does not exist; create it, or use --root"
@@ -34,10 +33,16 @@ pub(crate) fn become_service(args: &mut Args) -> Result<(), Failure> {
         }
         return Ok(());
     };
-    if is_server {
+    if is_server || !layout.state().exists() {
         create_state_owned_by(&layout, &user)?;
     }
-    files::become_user(&user).map_err(failed)
+    files::become_user(&user)
+        .map_err(|error| Failure::system(format!("cannot switch to user {}: {error}", user.name)))
+}
+
+fn server_user(layout: &Layout) -> Result<Option<User>, Failure> {
+    files::server_user(layout, SERVICE)
+        .map_err(|error| Failure::system(format!("cannot look up the server's user: {error}")))
 }
 
 fn is_root_on_system_installation(layout: &Layout) -> bool {
@@ -46,8 +51,7 @@ fn is_root_on_system_installation(layout: &Layout) -> bool {
 
 /// Creates the state directory if it is missing, owned by the service user.
 pub(crate) fn create_state(layout: &Layout) -> Result<(), Failure> {
-    let failed = |error| Failure::system(format!("cannot look up user {SERVICE}: {error}"));
-    match User::from_name(SERVICE).map_err(failed)? {
+    match server_user(layout)? {
         Some(user) if is_root_on_system_installation(layout) => {
             create_state_owned_by(layout, &user)
         }

@@ -89,7 +89,7 @@ impl ToMessage for Error {
             }
             Self::TooMany => {
                 Message::new(format!("too many files for a backup (the limit is {MAX_ENTRIES})"))
-                    .hint("run `runuser -u ecuser -- git gc` in each repository")
+                    .hint("run `runuser -u $(stat -c %U .) -- git gc` in each repository")
             }
             Self::Rejected(message) => message.clone(),
         }

@@ -77,6 +77,12 @@ check_within 60 "eccfg-watch is running and has reported" \
     sh_in_host 'systemctl --quiet is-active eccfg-watch && grep -q "\"node\"" /var/ecconfigd/nodes'
 check_equal "ECCONFIGD_ARGS='--log-level 5'" "$(levels)" "the log level is set permanently"
 check_output 'started' "the start is logged at that level" journal --priority notice --lines 20
+host_reboot
+check_within 10 "it serves after a reboot" live
+check_equal "" "$(in_host find /var/ecconfigd /run/ecconfigd ! -user ecconfigd)" \
+    "the server's own user has its files after root's commands, an upgrade and a reboot"
+check "it runs as that user" in_host pgrep --exact --euid ecconfigd ecconfigd
+check "ecuser cannot read its key" not in_host runuser -u ecuser -- test -r /var/ecconfigd/apache/server.key
 host_remove
 
 host_create "$(bare_layer)"

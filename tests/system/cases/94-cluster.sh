@@ -37,22 +37,26 @@ for host in cm1 cm2 cm3; do
     check_within 10 "$host: it responds" at "$host" live
     check_output 'standalone' "$host: it is standalone" at "$host" status
 done
+blocks=$WORK/blocks-user-$$ read_blocks install.md "Give the server its own user"
+check "cm3: the server gets its own user" at cm3 run_block "$WORK/blocks-user-$$/01"
 check "cm1: the administrator's password" at cm1 set_password admin "$secret"
 check "cm1: list the members" at cm1 block 2 "$secret" "$secret"
 check "cm1: it is also a node" at cm1 become_node
 fill_in_fingerprint 3 "$(at cm1 fingerprint)"
 in_umask=0077
+owner=ecuser:ecuser
 for host in cm2 cm3; do
     sed -i "1i umask $in_umask" "$blocks/03"
     begin
     check "$host: join, with umask $in_umask" at "$host" block 3 "$secret"
-    check_equal "ecuser:ecuser 700 ecuser:ecuser 600" "$(for path in '' /introduction; do
+    check_equal "$owner 700 $owner 600" "$(for path in '' /introduction; do
         at "$host" who "/var/ecconfigd/cluster$path"
-    done | paste -sd ' ')" "$host: only ecuser can read its cluster state"
+    done | paste -sd ' ')" "$host: only the server's user can read its cluster state"
     check_within 60 "$host: it is a member" at "$host" sh_in_host "$ecconfigd members | grep -q '^$host '"
     took "$host joins"
     sed -i 1d "$blocks/03"
     in_umask=0022
+    owner=ecconfigd:ecconfigd
 done
 check_within 60 "all members are voters" at cm1 members_are 3 3
 PASSWORD=$secret
@@ -76,7 +80,11 @@ done
 
 for host in cm2 cm3; do
     check "$host: it is also a node" at "$host" become_node cm1
+    cp "$WORK/output" "$WORK/bootstrap-$host"
+    at "$host" in_host /opt/msys/ecelerity/bin/eccfg doctor >"$WORK/doctor-$host" 2>&1 || true
 done
+check_equal "$WORK/bootstrap-cm2 $WORK/doctor-cm2" "$(grep -l 'Give the server its own user' "$WORK"/{bootstrap,doctor}-cm? | xargs)" \
+    "bootstrap and doctor warn only where the server runs as ecuser"
 # eccfg has not run on cm1 since the others joined.
 at cm1 in_host systemctl stop ecconfigd.socket ecconfigd.service
 for host in cm1 cm2 cm3; do

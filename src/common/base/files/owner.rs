@@ -8,10 +8,11 @@ use std::path::Path;
 
 use nix::errno::Errno;
 use nix::unistd::{
-    Gid, Uid, User, getegid, geteuid, getgroups, initgroups, setegid, seteuid, setgid, setgroups,
-    setuid,
+    Gid, Uid, User, getegid, geteuid, getgroups, getresgid, getresuid, initgroups, setegid,
+    seteuid, setgroups, setresgid, setresuid,
 };
 
+use crate::layout::Layout;
 use crate::message::{Message, ToMessage};
 
 /// The user and group that own a file.
@@ -54,13 +55,36 @@ impl ToMessage for OwnerError {
     }
 }
 
+/// The user that the server runs as: the owner of its directory, unless that is missing, root's or an unknown user's.
+/// `None` if the user `default` does not exist either.
+pub fn server_user(layout: &Layout, default: &str) -> nix::Result<Option<User>> {
+    let owner = fs::metadata(layout.state()).map_or(0, |metadata| metadata.uid());
+    match User::from_uid(Uid::from_raw(owner))? {
+        Some(user) if !user.uid.is_root() => Ok(Some(user)),
+        _ => User::from_name(default),
+    }
+}
+
 /// Permanently switches to this user and its groups. Requires root, and must run before a second thread starts.
 pub fn become_user(user: &User) -> nix::Result<()> {
+    become_user_with_second(user, user)
+}
+
+/// Like [`become_user`], but [`swap_users`] can still switch to `second`. Programs that this process runs cannot.
+pub fn become_user_with_second(user: &User, second: &User) -> nix::Result<()> {
     let name = CString::new(user.name.as_str()).map_err(|_| Errno::EINVAL)?;
     // The user changes last, because only root can change the groups.
     initgroups(&name, user.gid)?;
-    setgid(user.gid)?;
-    setuid(user.uid)
+    setresgid(user.gid, user.gid, second.gid)?;
+    setresuid(user.uid, user.uid, second.uid)
+}
+
+/// Switches to the other user of [`become_user_with_second`]. Has no effect in a process that has only one.
+pub fn swap_users() -> nix::Result<()> {
+    let groups = getresgid()?;
+    setresgid(groups.real, groups.saved, groups.effective)?;
+    let users = getresuid()?;
+    setresuid(users.real, users.saved, users.effective)
 }
 
 /// Like [`become_user`], but takes a user name.

@@ -34,7 +34,9 @@ use ecconfigd_worktree::WorkingCopy;
 use serde::Serialize;
 
 use self::masking::{Masker, mask_arguments};
-pub use self::protections::DisabledProtection;
+pub use self::protections::{
+    DisabledProtection, SHARED_USER_FIX, SHARED_USER_RISK, shares_user_with_server,
+};
 pub use self::result::{DoctorResult, DoctorStatus};
 use crate::mail_server::confirm::HEALTH_TIMEOUT;
 use crate::mail_server::console::{console_command, known_product};

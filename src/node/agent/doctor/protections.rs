@@ -1,5 +1,10 @@
 //! Lists the protections that are off. That is a choice of the site, and so never a failed check.
 
+use std::path::Path;
+
+use ecconfigd_accounts::SERVICE;
+use ecconfigd_base::files::server_user;
+use ecconfigd_base::layout::Layout;
 use ecconfigd_fleet::probe::rules_for;
 use ecconfigd_momentum::assumptions::{STATS_PATH, STATS_SCRIPT};
 use ecconfigd_settings::{GateMode, SETTINGS_FILE};
@@ -23,6 +28,21 @@ pub struct DisabledProtection {
     pub consequence: &'static str,
     /// How to turn it on, as a phrase that starts with a verb.
     pub fix: String,
+}
+
+/// What can happen if [`shares_user_with_server`].
+pub const SHARED_USER_RISK: &str =
+    "a break-in at a mail server on this host reaches the configuration server's keys and secrets";
+/// How to prevent [`SHARED_USER_RISK`].
+pub const SHARED_USER_FIX: &str =
+    "follow \"Give the server its own user\" in /usr/share/doc/ecconfigd/install.md";
+
+/// Whether a configuration server has run on this host as the mail server's user.
+pub fn shares_user_with_server(layout: &Layout) -> bool {
+    let user = server_user(layout, SERVICE).ok().flatten();
+    layout.root() == Path::new("/")
+        && layout.state_format().exists()
+        && user.is_some_and(|user| user.name == SERVICE)
 }
 
 /// The protections that are off on this node. `carries_mail` is false on the cluster manager, to which the
@@ -69,6 +89,9 @@ pub fn disabled(examination: &Examination<'_>, carries_mail: bool) -> Vec<Disabl
     }
     if !carries_mail {
         return disabled;
+    }
+    if shares_user_with_server(context.layout) {
+        add("server-user", SHARED_USER_RISK, SHARED_USER_FIX.to_owned());
     }
     if CounterSource::of(context, || LoadSummary::of(site.as_ref()?).stats_listener).is_none() {
         let fix = format!(

@@ -76,7 +76,7 @@ pub fn run(
         _ => None,
     };
 
-    drop_privileges(session, command.verification().is_some())?;
+    drop_privileges(session, &command)?;
     warn_about_current_directory(session);
 
     if matches!(command.requirement(), Requirement::WorkingCopy | Requirement::History)

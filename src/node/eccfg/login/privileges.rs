@@ -20,11 +20,12 @@ use nix::unistd::{User, fchownat, geteuid};
 use super::LoginAs;
 use super::shared_file::{self, NewSharedFile};
 use crate::Error;
+use crate::cli::args::EccfgCommand;
 use crate::session::Session;
 
 /// Switches to the service user if running as root. First reads the caller's identity and password file, and opens
-/// root's list of servers, because that may need root. `adds_server` creates that list if it is missing.
-pub fn drop_privileges(session: &mut Session, adds_server: bool) -> Result<(), Error> {
+/// root's list of servers, because that may need root. `join` can still switch to the owner of the server's files.
+pub fn drop_privileges(session: &mut Session, command: &EccfgCommand) -> Result<(), Error> {
     // A checkout belongs to the caller, and `UserContext::select` has verified that.
     if session.user.is_some() {
         return Ok(());
@@ -34,9 +35,10 @@ pub fn drop_privileges(session: &mut Session, adds_server: bool) -> Result<(), E
     if session.options.password_file.is_some() {
         session.credentials(LoginAs::Caller)?;
     }
+    let adds_server = command.verification().is_some();
     let opened = RootTrust::open(&session.layout, adds_server);
     session.root_trust = if adds_server { Some(opened?) } else { opened.ok() };
-    become_service_user(session)
+    become_service_user(session, matches!(command, EccfgCommand::Join(_)))
 }
 
 /// Switches from root to the service user for a read-only command, without changing any file's owner.
@@ -59,7 +61,7 @@ fn user_error(errno: nix::Error) -> Error {
 ///
 /// # Errors
 /// [`Error::File`] if the files cannot be chowned, [`Error::Refused`] if the switch fails.
-fn become_service_user(session: &mut Session) -> Result<(), Error> {
+fn become_service_user(session: &mut Session, writes_server_files: bool) -> Result<(), Error> {
     let layout = &session.layout;
     if !geteuid().is_root() || layout.root() != Path::new("/") {
         return Ok(());
@@ -86,7 +88,20 @@ fn become_service_user(session: &mut Session) -> Result<(), Error> {
             chown_if_safe(tree, &user).map_err(Error::file(tree))?;
         }
     }
+    if writes_server_files
+        && let Some(server) = files::server_user(layout, SERVICE).map_err(user_error)?
+    {
+        return files::become_user_with_second(&user, &server).map_err(user_error);
+    }
     files::become_user(&user).map_err(user_error)
+}
+
+/// Runs `work` as the owner of the server's files, who may not be the owner of the node's.
+pub fn as_server_user<T>(work: impl FnOnce() -> T) -> Result<T, Error> {
+    files::swap_users().map_err(user_error)?;
+    let result = work();
+    files::swap_users().map_err(user_error)?;
+    Ok(result)
 }
 
 /// Lets both root and the user edit cluster.boot. If it is missing, returns the file that can become it.

@@ -1,6 +1,7 @@
 //! `eccfg bootstrap`: checks out the configuration for the first time, or sets up a node again whose state is in
 //! another format.
 
+use ecconfigd_agent::doctor::{SHARED_USER_FIX, SHARED_USER_RISK, shares_user_with_server};
 use ecconfigd_agent::{
     AgentState, NodeIdentity, TreeCheck, commits_of, fetch_commit, first_contact, head_release,
     is_node_working_copy, known_name, lock, secrets, send_report,
@@ -61,6 +62,10 @@ pub fn run(
     }
 
     ensure_no_working_copy(&paths)?;
+    if shares_user_with_server(&session.layout) {
+        let warning = Message::new("the configuration server runs as ecuser, like a mail server");
+        session.output.warn(warning.note(SHARED_USER_RISK).hint(SHARED_USER_FIX));
+    }
     let chosen = options.clustername.as_deref();
     trust_server(
         session,

@@ -19,6 +19,7 @@ use crate::cli::args::JoinOptions;
 use crate::cli::caller_files::CallerFiles;
 use crate::connection::trust::trust_server;
 use crate::login::LoginAs;
+use crate::login::privileges::as_server_user;
 use crate::session::Session;
 
 const RESTART_HINT: &str = "This machine's ecconfigd was admitted to the cluster. To finish joining, run `systemctl restart ecconfigd`.";
@@ -29,7 +30,7 @@ pub fn run(
     files: CallerFiles,
     result: &mut JoinResult,
 ) -> Result<(), Error> {
-    if options.if_missing && session.layout.introduction().exists() {
+    if options.if_missing && as_server_user(|| session.layout.introduction().exists())? {
         session.output.info("This machine's ecconfigd has already joined a cluster.");
         return Ok(());
     }
@@ -49,7 +50,7 @@ pub fn run(
         ));
     }
     ensure_not_active_member(&mut remote, &own_name(session)?, key)?;
-    join(session, &mut remote, key)?;
+    as_server_user(|| join(session, &mut remote, key))??;
     session.update_root_trust(|root| root.add_member((key, None)))?;
     result.changed.mark();
     result.restart_required = true;
