@@ -200,6 +200,11 @@ impl Layout {
         self.root.join("opt/msys/ecelerity/bin")
     }
 
+    /// Whether this is the system's installation, and systemd is running (sd_booted(3)).
+    pub fn has_systemd(&self) -> bool {
+        self.root == Path::new("/") && Path::new("/run/systemd/system").exists()
+    }
+
     /// The root directory of the installation.
     pub fn root(&self) -> &Path {
         &self.root

@@ -38,9 +38,17 @@ impl SwitchStep {
         if !geteuid().is_root() {
             return Err(io::Error::other("only root can switch the programs on this host"));
         }
+        Self::spawn(&format!("{SCRIPT} {step}"))
+    }
+
+    /// Starts a shell that runs `commands` with the current privileges once [`Self::run`] is called.
+    ///
+    /// # Errors
+    /// If the shell cannot be started.
+    pub fn spawn(commands: &str) -> io::Result<Self> {
         let mut shell = Command::new("/bin/sh");
         // The shell waits for a line from `run`, and exits if the pipe is closed instead.
-        shell.args(["-c", "read -r _ && exec \"$0\" \"$1\" </dev/null", SCRIPT, step]);
+        shell.args(["-c", &format!("read -r _ || exit; exec </dev/null; {commands}")]);
         let child = shell.env_clear().current_dir("/").stdin(Stdio::piped()).spawn()?;
         Ok(Self(Some(child)))
     }

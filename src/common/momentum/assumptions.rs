@@ -134,6 +134,8 @@ pub enum DoctorCheck {
     Eval,
     Counters,
     Probe,
+    Commands,
+    Updates,
     Servers,
     Clock,
 }

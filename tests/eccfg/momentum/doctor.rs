@@ -170,6 +170,14 @@ fn problems_of_the_site_are_found() {
     machine.write_etc("environment", "ECCFG_HEALTH='ec_console /tmp/2025 summary'\n");
     assert_eq!(deviations(&node), "health failed");
 
+    machine.write_etc("environment", "ECCFG_RESTART='sudo systemctl restart ecelerity'\n");
+    assert_eq!(deviations(&node), "commands failed");
+
+    // This passes by hand, but not in the units.
+    let health = "ECCFG_HEALTH='grep -q NoNewPrivs:.0 /proc/self/status'\n";
+    machine.write_etc("environment", health);
+    assert_eq!(deviations(&node), "health failed");
+
     machine.write_etc("environment", "ECCFG_METRICS='ec_console /tmp/2025 summary'\n");
     assert_eq!(deviations(&node), "counters failed");
     assert!(!node.take("commands").contains(&"summary".to_owned()));

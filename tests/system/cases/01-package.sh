@@ -28,6 +28,7 @@ documented=$(sed 's/^-\([rwx-]*\)/-\1 root\/root/' <<'END_OF_LIST' | sort -k 3
 -rwxr-xr-x /opt/msys/ecelerity/sbin/ecconfigd
 -rwxr-xr-x /usr/lib/ecconfigd/eccfg
 -rwxr-xr-x /usr/lib/ecconfigd/ecconfigd
+-rwxr-xr-x /usr/lib/ecconfigd/momentum-helper
 -rwxr-xr-x /usr/lib/ecconfigd/run-helper
 -rwxr-xr-x /usr/lib/ecconfigd/switch
 -rw-r--r-- /usr/lib/systemd/catalog/ecconfigd.catalog

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The cron file, for hosts that do not use the systemd timers.
+# The cron file, for hosts without systemd.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 . lib/cron.sh
 host_create
@@ -23,19 +23,15 @@ check_equal "eccfg put running --quiet" "$(job 2)" "without systemd: put running
 host_halt
 
 host_boot
-check_equal "eccfg pull --auto --quiet" "$(job 1)" "with systemd, timers off: pull"
-in_host systemctl --quiet enable --now eccfg-pull.timer eccfg-put-running.timer
-check_equal "" "$(job 1)" "with systemd, timers on: no pull"
-check_equal "" "$(job 2)" "with systemd, timers on: no put running"
+check_equal "" "$(job 1)" "with systemd: no pull, even while the timers are off"
+check_equal "" "$(job 2)" "with systemd: no put running"
 in_host systemctl start eccfg-pull.service eccfg-put-running.service
 check_output '^eccfg pull --auto$' "the timers' service pulls" \
     in_host journalctl --quiet --output cat -u eccfg-pull
 check_output '^eccfg put running --quiet$' "the timers' service saves the running configuration" \
     in_host journalctl --quiet --output cat -u eccfg-put-running
-in_host systemctl disable --quiet --now eccfg-pull.timer
-printf '#!/bin/sh\nsleep 1000\n' >"$host_root/opt/msys/ecelerity/bin/eccfg"
-in_host systemctl start eccfg-watch.service
-check_equal "" "$(job 1)" "with eccfg-watch.service: no pull"
-in_host systemctl stop eccfg-watch.service
+host_halt
+
+host_start_plain
 rm "$host_root/opt/msys/ecelerity/bin/eccfg"
 check_equal "" "$(job 1)" "the job is silent after the package is removed"

@@ -48,8 +48,22 @@ check_within 10 "the server responds" live
 git_admin clone --quiet "$(repository)" "$clone"
 check_equal "root:ecuser 1775" "$(who $etc)" "ecuser can swap its own files in etc"
 
+in_host systemctl --quiet mask eccfg-put-running.timer
 check_output '^A    /opt/msys/ecelerity/etc/conf/default/ecelerity.conf$' "root bootstraps from the local server without a prompt" \
     eccfg bootstrap
+check_equal "enabled masked" "$(in_host systemctl is-enabled eccfg-{pull,put-running}.timer | xargs)" \
+    "bootstrap enables the timers that are not masked"
+check "it starts them" is_active eccfg-pull.timer
+check_output '^passed +updates' "doctor accepts the timer" eccfg doctor
+in_host systemctl --quiet unmask eccfg-put-running.timer
+in_host systemctl --quiet disable --now eccfg-pull.timer
+check "a repeated bootstrap succeeds" eccfg bootstrap --if-missing
+in_host mkdir -m 0777 /srv/root
+check "so does one with --root" eccfg --root /srv/root bootstrap --node-name other --clustername default \
+    --fingerprint "SHA256:$(openssl x509 -noout -fingerprint -sha256 -in "$(state_dir)/apache/server.crt" | cut -d = -f 2)"
+check_output '^failed +updates' "neither enables a timer, and doctor fails without one" eccfg doctor
+check "the other node is removed" eccfg nodes remove --yes other
+received_commands >/dev/null
 check_equal "" "$(foreign_files)" "ecuser owns the entire working copy"
 check_equal "root:ecuser 660" "$(who $etc/cluster.boot)" "both root and ecuser can edit cluster.boot"
 check_output '^autoupdate=true$' "cluster.boot keeps its lines" in_host cat $etc/cluster.boot
@@ -166,6 +180,31 @@ check_equal "ecuser" "$(in_host ps -o user= -p "$(unit MainPID eccfg-watch)" | t
 in_host systemctl --quiet disable --now eccfg-watch.service
 check_equal "success" "$(unit Result eccfg-watch)" "it stops cleanly"
 
+# The packaged helper.
+helper=/usr/lib/ecconfigd/momentum-helper
+check_output "run .$helper --enable" "doctor recommends the helper" eccfg doctor
+check_code 1 "it cannot be enabled without Momentum's unit" in_host $helper --enable
+printf '%s\n' '[Service]' 'ExecStart=/bin/sleep infinity' >"$host_root/etc/systemd/system/ecelerity.service"
+in_host systemctl daemon-reload
+printf '%s\n%s' "ECCFG_HEALTH='systemctl --quiet is-active ecelerity'" "ECCFG_RESTART='sudo true'" >"$host_root$etc/environment"
+check_output '^failed +commands: ECCFG_RESTART runs sudo' "doctor rejects sudo" eccfg doctor
+check "root enables the helper in one step, which can be repeated" sh_in_host "$helper --enable && $helper --enable"
+check_equal 1 "$(grep -c 'eccfg helper restart' "$host_root$etc/environment")" "the command is set once"
+check_output '^passed +commands' "doctor accepts that" eccfg doctor
+check_output 'invalid action' "ecuser cannot pass an option to the helper" as ecuser helper -- --enable
+printf '%s\n' "ECCFG_RELOAD='! grep -rq fatal $etc/conf/default || pkill -fx \"/bin/sleep infinity\"; sleep 1'" >>"$host_root$etc/environment"
+drop_in ecelerity.service <<<$'[Service]\nUser=ecuser'
+in_host systemctl start ecelerity
+sh_in_host "echo 'nodes { confirm = 3s }' >$etc/conf/global/ecconfigd.conf"
+check "a short time for the health check" eccfg commit --add-all --message Confirm global
+check "the node loads it" pull
+pid=$(unit MainPID ecelerity.service)
+since=$(now)
+change default/fatal.conf '# fatal'
+check_code 1 "a change kills the mail server" pull
+check "the node has restarted it" is_active ecelerity.service
+check "it is a new process" [ "$(unit MainPID ecelerity.service)" != "$pid" ]
+
 # ecuser writes variables to a file that root's scripts might read.
 in_host rm -f $etc/environment
 in_host runuser -u ecuser -- sh -c "printf '%s\n' LD_PRELOAD=/nowhere.so PATH=/nowhere ECCFG_RELOAD=id >$etc/environment"
@@ -180,5 +219,6 @@ check_equal "" "$(unit_log ecconfigd | grep nowhere || true)" "root does not loa
 in_host rm $etc/environment
 
 check "purge" in_host dpkg --purge ecconfigd
+check "root's files for eccfg are deleted" not in_host test -e /etc/eccfg
 check "the working copy is kept for the mail server" has default/timer.conf six
 check_equal $'cluster.boot\nconf' "$(in_host ls -A $etc)" "eccfg's own state, including the password, is deleted"

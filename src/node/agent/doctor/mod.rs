@@ -7,6 +7,7 @@
 //! | `console` | the console, the health check and the mail server's process |
 //! | `values` | compares the running values with the files and with the evaluator |
 //! | `mail` | the counters and the SMTP probe |
+//! | `units` | the systemd units, and the commands that cannot work in them |
 //! | `protections` | which protections are off |
 //! | `masking` | keeps secrets out of the results |
 //!
@@ -19,6 +20,7 @@ mod mail;
 mod masking;
 mod protections;
 mod result;
+mod units;
 mod values;
 
 use std::cell::RefCell;
@@ -124,6 +126,10 @@ pub fn diagnose(context: Context<'_>, working_copy: Option<&WorkingCopy>) -> Dia
     if carries_mail {
         add(DoctorCheck::Counters, Ok(mail::check_counters(&examination)));
         add(DoctorCheck::Probe, mail::check_probe(&examination));
+    }
+    add(DoctorCheck::Commands, units::check_commands(&examination));
+    if working_copy.is_some() && context.layout.has_systemd() {
+        add(DoctorCheck::Updates, Ok(units::check_updates(&examination)));
     }
     let disabled = protections::disabled(&examination, carries_mail);
     Diagnosis { results, disabled, answers: examination.answers.into_inner() }

@@ -107,11 +107,12 @@ pub fn disabled(examination: &Examination<'_>, carries_mail: bool) -> Vec<Disabl
         add("probe", probe_consequence, "unset ECCFG_PROBE".to_owned());
     }
     if matches!(configured_command(context, RESTART_VARIABLE), Ok(None)) {
-        add(
-            "restart",
-            "a mail server that a change kills stays down",
-            format!("set {RESTART_VARIABLE}"),
-        );
+        let fix = if examination.has_console() {
+            "run `/usr/lib/ecconfigd/momentum-helper --enable`".to_owned()
+        } else {
+            format!("set {RESTART_VARIABLE}")
+        };
+        add("restart", "a mail server that a change kills stays down", fix);
     }
     disabled
 }

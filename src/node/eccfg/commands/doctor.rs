@@ -15,6 +15,7 @@ use ecconfigd_momentum::Address;
 use ecconfigd_momentum::assumptions::DoctorCheck;
 use ecconfigd_validation::counted;
 use ecconfigd_worktree::WorkingCopy;
+use nix::sys::prctl::set_no_new_privs;
 use serde_json::{Value, json};
 
 use crate::Error;
@@ -34,8 +35,10 @@ pub fn run(
 ) -> Result<(), Error> {
     // Root may name a directory that the service user cannot write to.
     let mut bundle_file = bundle.map(create_bundle).transpose()?;
-    // The results must be those that the mail server's user gets.
+    // The results must be those that the mail server's user gets in eccfg's units.
     drop_privileges_read_only(&session.layout)?;
+    set_no_new_privs()
+        .map_err(|errno| Error::refused(format!("cannot set no_new_privs: {errno}"), []))?;
     let working_copy = session.paths().and_then(|paths| Ok(WorkingCopy::open(&paths)?));
     let usable = working_copy.as_ref().ok().and_then(Option::as_ref);
     let mut diagnosis = diagnose(session.agent(), usable);

@@ -139,6 +139,7 @@ pub enum EccfgCommand {
     /// Make this machine a node and fetch its configuration.
     ///
     /// Files that are already in the directory stay as they are, and become local changes to commit or discard.
+    /// As root, it also enables eccfg-pull.timer and eccfg-put-running.timer, unless they are masked.
     ///
     /// To add a node without a password, run `eccfg token create --node NAME --subcluster NAME` where you are logged
     /// in, or `ecconfigd token --node NAME` on a server. Both print the bootstrap command to run on the node.
@@ -153,7 +154,7 @@ pub enum EccfgCommand {
     /// Convert a Subversion working copy in place.
     ///
     /// The working copy keeps its revision, local changes and untracked files. The original programs and cron jobs
-    /// are replaced. It is safe to run this command again.
+    /// are replaced, and the timers are enabled. It is safe to run this command again.
     #[command(after_help = examples(&["eccfg takeover --username admin", "eccfg takeover --undo"]))]
     Takeover(NodeTakeoverOptions),
     /// Create a key for this node and register it with the servers.
