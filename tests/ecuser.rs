@@ -388,7 +388,14 @@ mod init_script {
             grep -q '^Uid:.977' "/proc/$pid/status"
             grep -q '^Max core file size *0 *0 ' "/proc/$pid/limits"
             init reload
-            init restart
+            for arguments in --no-such-option '--log-level 9' '--witness --read-replica' "'"; do
+                EXTRA_ARGS=$arguments fails init restart
+            done
+            echo ECCONFIGD_ARGS=--no-such-option >"$etc/environment"
+            fails init restart
+            test -e "/proc/$pid/exe"
+            : >"$etc/environment"
+            EXTRA_ARGS=--witness init restart
             fails test -e "/proc/$pid/exe"
             init status
             init stop

@@ -40,6 +40,7 @@ number. The package also includes eccfg, which keeps a node up to date.
 
 %files
 %defattr(-,root,root,-)
+/usr/bin/*
 /usr/lib/ecconfigd
 /usr/lib/systemd/catalog/*
 /usr/lib/systemd/system-preset/*

@@ -43,6 +43,7 @@ pub fn main() -> ExitCode {
 fn run(passed: &mut PassedSockets) -> ExitCode {
     let printer = &mut Printer::default();
     let args = match arguments(printer) {
+        Ok(args) if args.check_args => return ExitCode::SUCCESS,
         Ok(args) => args,
         Err(code) => return code,
     };

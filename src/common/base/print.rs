@@ -9,6 +9,7 @@ use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use clap::ValueEnum;
+use libsystemd::logging::connected_to_journal;
 
 use crate::message::{Label, ToMessage, use_color};
 
@@ -74,9 +75,16 @@ pub fn warning(text: impl ToMessage) {
     message(Label::Warning, text);
 }
 
-/// Prints a message to standard error, in color on a terminal.
+/// Prints a message to standard error, in color on a terminal, and with its priority in the journal.
 pub fn message(label: Label, text: impl ToMessage) {
-    styled_stderr_line(text.to_message().render(label, use_color(&stderr())));
+    // Each line is an entry, and gets the unit's default without a prefix (sd-daemon(3)).
+    let priority = match label {
+        Label::Error if connected_to_journal() => "<3>",
+        Label::Warning if connected_to_journal() => "<4>",
+        _ => "",
+    };
+    let text = text.to_message().render(label, use_color(&stderr()));
+    styled_stderr_line(priority.to_owned() + &text.replace('\n', &format!("\n{priority}")));
 }
 
 /// Prints a line to standard error without a label, such as a prompt.

@@ -67,6 +67,10 @@ pub(crate) struct Args {
     #[arg(long, conflicts_with = "witness")]
     pub(crate) read_replica: bool,
 
+    /// Exit after parsing all arguments, so that the init script can check them before it stops a server.
+    #[arg(long, hide = true)]
+    pub(crate) check_args: bool,
+
     #[command(subcommand)]
     pub(crate) command: Option<HostCommand>,
 

@@ -131,7 +131,7 @@ fn closed_pipe_is_ignored_and_full_disk_is_reported() {
 }
 
 #[test]
-fn exit_status_is_explained_in_the_journal() {
+fn error_in_the_journal_has_its_priority_and_explains_the_exit_status() {
     let mut server = Server::start();
     let machine = Machine::of(&server);
     server.kill();
@@ -143,9 +143,10 @@ fn exit_status_is_explained_in_the_journal() {
     let status = machine.eccfg(&["pull"]).env("JOURNAL_STREAM", stream).stderr(journal).status();
     assert_eq!(status.unwrap().code(), Some(4));
     let printed = fs::read_to_string(&path).unwrap();
-    let (message, _) = printed.split_once("\nhint: ").unwrap();
+    assert!(printed.lines().all(|line| line.starts_with("<3>")), "{printed}");
+    let (message, _) = printed.split_once("\n<3>hint: ").unwrap();
     assert!(
-        message.ends_with("\nnote: exit status 4: the server is unreachable or failed"),
+        message.ends_with("\n<3>note: exit status 4: the server is unreachable or failed"),
         "{printed}"
     );
 }

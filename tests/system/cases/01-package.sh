@@ -14,7 +14,7 @@ listing_of_rpm() {
     query_rpm --queryformat '[%{FILEMODES:perms} %{FILEUSERNAME}/%{FILEGROUPNAME} %{FILENAMES}\n]' | grep -v ^d |
         sed 's,/usr/lib/ecconfigd/files,,' | sort -k 3
 }
-documented=$(sed 's/^-\([rwx-]*\)/-\1 root\/root/' <<'END_OF_LIST' | sort -k 3
+documented=$(sed 's/^\([lrwx-]*\)/\1 root\/root/' <<'END_OF_LIST' | sort -k 3
 -rw-r--r-- /etc/cron.d/msys-ecelerity
 -rwxr-xr-x /etc/init.d/ecconfigd
 -rwxr-xr-x /opt/msys/ecelerity/bin/create_ssl_cert
@@ -26,6 +26,8 @@ documented=$(sed 's/^-\([rwx-]*\)/-\1 root\/root/' <<'END_OF_LIST' | sort -k 3
 -rw-r--r-- /opt/msys/ecelerity/etc/sample-configs/default/ecelerity.conf
 -rw-r--r-- /opt/msys/ecelerity/etc/sample-configs/default/msgc_server.conf
 -rwxr-xr-x /opt/msys/ecelerity/sbin/ecconfigd
+lrwxrwxrwx /usr/bin/eccfg
+lrwxrwxrwx /usr/bin/ecconfigd
 -rwxr-xr-x /usr/lib/ecconfigd/eccfg
 -rwxr-xr-x /usr/lib/ecconfigd/ecconfigd
 -rwxr-xr-x /usr/lib/ecconfigd/momentum-helper

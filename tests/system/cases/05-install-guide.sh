@@ -91,3 +91,4 @@ cp "$PACKAGES"/{*.tar.gz,SHA256SUMS} "$host_root/root/"
 check "install.md: the tarball" run_block "$tarball"
 check "the tarball's server starts" in_host systemctl enable --now ecconfigd
 check "the tarball's server responds" live
+check "the tarball's programs are on the PATH" sh_in_host 'ecconfigd ping && eccfg --version'

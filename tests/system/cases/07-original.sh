@@ -50,6 +50,8 @@ check_equal "/etc/cron.d/msys-ecelerity
 /var/ecconfigd/repo/global
 /var/ecconfigd/repo/svn-auth.htdigest
 /var/ecconfigd/repo/x?\$(touch evil)" "$(block 1 | sed "s/^  //" | sort)" "every path that was found is listed"
+check_equal 2 "$(in_host cat /usr/bin/{eccfg,ecconfigd} | grep -c 'placeholder for the original')" \
+    "the links on the PATH lead to the original's programs"
 check_output '^Nothing was changed' "the suggested command works" sh_in_host "$(block 2)"
 check_output 'install the subversion package' "a takeover names the missing package" \
     in_host /usr/lib/ecconfigd/ecconfigd takeover

@@ -97,7 +97,10 @@ mode_while_starting() {
 check_output '^600:root$' "only root can read the temporary file" mode_while_starting
 drop_in ecconfigd.service </dev/null
 
+pid=$(main_pid)
 check_code 6 "6 for a configuration error" in_host env EXTRA_ARGS=--no-such-option $init restart
+check_equal "$pid" "$(main_pid)" "the running server is not stopped"
+in_host $init stop >/dev/null
 check_output 'unexpected argument.*no-such-option' "the reason is printed" \
     in_host env EXTRA_ARGS=--no-such-option $init start
 check_code 1 "nothing is left in /run after a failed start" in_host test -e /run/ecconfigd.environment

@@ -63,7 +63,8 @@ retries() { # MANAGER
     check_output 'Retrying the start, up to 55 s left .*another ecconfigd' "$1: it reports the retries" cat "$WORK/start-output"
     check "$1: the server responds" live
 
-    check_code 6 "$1: a usage error is not retried" in_host env EXTRA_ARGS=--no-such-option timeout 15 $init restart
+    stop
+    check_code 6 "$1: a usage error is not retried" in_host env EXTRA_ARGS=--no-such-option timeout 15 $init start
     check_code 1 "$1: no server is running" in_host pgrep -x ecconfigd
     in_host chmod 0 /var/ecconfigd/apache/server.key
     check_code 6 "$1: a configuration error is not retried" in_host timeout 15 $init start

@@ -204,6 +204,8 @@ change default/fatal.conf '# fatal'
 check_code 1 "a change kills the mail server" pull
 check "the node has restarted it" is_active ecelerity.service
 check "it is a new process" [ "$(unit MainPID ecelerity.service)" != "$pid" ]
+check_output '^note: reverted to' "the revert is logged as an error" \
+    in_host journalctl --quiet --output cat --since "$since" --identifier eccfg --priority err
 
 # ecuser writes variables to a file that root's scripts might read.
 in_host rm -f $etc/environment
