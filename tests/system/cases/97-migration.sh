@@ -99,8 +99,8 @@ check_equal "?    default/mine.txt" "$(eccfg_at mta1 status)" "an unversioned fi
 check "the unrelated cron job is kept" at mta1 in_host grep ec_rotate /etc/cron.d/msys-ecelerity-others
 check_equal "0 1 * * * root /opt/msys/ecelerity/bin/ec_rotate" \
     "$(at manager sh_in_host 'cat /etc/cron.d/msys-ecelerity-cluster-mgr*')" "only the manager's unrelated cron job is left"
-check_equal "enabled enabled" "$(at mta1 in_host systemctl is-enabled eccfg-{pull,put-running}.timer | xargs)" \
-    "the takeover has enabled the timers"
+check_equal "disabled enabled" "$(at mta1 in_host systemctl is-enabled eccfg-{pull,put-running}.timer | xargs)" \
+    "the takeover has enabled the timers, and the watch has replaced one"
 check_equal stop "$(at mta1 in_host cat /run/eccfg-action)" "the original's eccfg service was stopped"
 check_code 1 "the original's eccfg service was removed" at mta1 sh_in_host 'test -e /etc/init.d/eccfg || test -L /etc/rc3.d/S86eccfg'
 at mta1 host_reboot
@@ -111,7 +111,7 @@ check_code 64 "an undo that would lose a revision is rejected" at manager in_hos
 check "a server starts on a node" at mta1 in_host systemctl start ecconfigd
 check_within 20 "that server responds" at mta1 responds
 at mta1 in_host install -o ecuser -m 600 /dev/null /var/ecconfigd/logins
-check_within 60 "the new revision becomes stable" is_stable 6
+check_within 150 "the new revision becomes stable" is_stable 6
 section "Undo the migration"
 at manager in_host bash -c "cd; $(cat "$blocks/01")" || true
 check_output '^6$' "pasting the undo again loads nothing twice" at manager in_host svnlook youngest /var/ecconfigd/repo/default

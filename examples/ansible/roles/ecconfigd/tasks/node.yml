@@ -122,3 +122,10 @@
   loop:
     - eccfg-watch.service
     - eccfg-put-running.timer
+
+- name: Turn off the timer that the watch replaces
+  ansible.builtin.systemd:
+    name: eccfg-pull.timer
+    enabled: false
+    state: stopped
+  when: ecconfigd_is_installed
