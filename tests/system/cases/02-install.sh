@@ -35,7 +35,7 @@ check_output ':/opt/msys/ecelerity:/usr/sbin/nologin$' "ecuser has no login shel
 check "the init script is enabled for sysvinit" sh_in_host 'test -e /etc/rc2.d/S??ecconfigd && test -e /etc/rc0.d/K??ecconfigd'
 check_output 'The configuration server has started' "the journal catalog is installed" \
     in_host journalctl --catalog --list-catalog f7895f90cd654b6588f8924ede435f04
-check_equal "" "$(journal -p warning | grep -v "creating a new site")" "no warnings were logged"
+check_equal "" "$(journal -p warning | sed "/creating a new site/d")" "no warnings were logged"
 host_reboot
 check "the socket listens after the next boot" is_active ecconfigd.socket
 check "the server responds after the next boot" live

@@ -77,4 +77,4 @@ changed() {
 check_within 10 "the new certificate is served without a restart" changed
 check "clients that trust it are served" live
 check "the service never exited" in_host test -d "/proc/$pid"
-check_equal '' "$(journal -p warning | grep -v "creating a new site")" "no warnings were logged"
+check_equal '' "$(journal -p warning | sed "/creating a new site/d")" "no warnings were logged"

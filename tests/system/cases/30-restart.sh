@@ -33,4 +33,4 @@ check "the clients generated enough load" enough
 reloaded=$(in_host journalctl --quiet --no-pager --output cat --since "$since" -u ecconfigd _PID=1 |
     grep -c '^Reloaded ' || true)
 check_equal "$reloads" "$reloaded" "systemd completed every reload"
-check_equal "" "$(journal -p warning | grep -v "creating a new site")" "no warnings were logged"
+check_equal "" "$(journal -p warning | sed "/creating a new site/d")" "no warnings were logged"

@@ -30,7 +30,7 @@ PASSWORD='a long test password' check "the account works" curl_as auditor "$serv
 check "any user can ping the server" \
     in_host setpriv --reuid nobody --regid nogroup --clear-groups /opt/msys/ecelerity/sbin/ecconfigd ping
 check "git clones" git_admin clone --quiet "$(repository)" "$WORK/clone-strict_umask"
-check_equal "" "$(journal -p warning | grep -v "creating a new site")" "no warnings were logged"
+check_equal "" "$(journal -p warning | sed "/creating a new site/d")" "no warnings were logged"
 host_remove
 
 host_create "$WORK/strict_umask"

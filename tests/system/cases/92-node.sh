@@ -124,14 +124,14 @@ received_commands >/dev/null
 change default/timer.conf three
 in_host touch "$mail_server/hangs"
 check_code 1 "the pull fails if the mail server hangs" pull
-check "the files are still updated" has default/timer.conf three
-check_output 'the mail server failed to reload' "systemctl status shows the failed reload" status eccfg-pull
+check "the new revision is not live" not has default/timer.conf three
+check_output 'failed its health check' "systemctl status shows the failure" status eccfg-pull
 check_output 'the mail server is not responding' "the command's output is included" status eccfg-pull
-check_code 1 "the next pull also fails" pull
 in_host rm "$mail_server/hangs"
-received_commands >/dev/null
+check "the rollout is retried" eccfg rollout retry
 check "the pull succeeds once the mail server responds" pull
-check_equal "ecuser: /tmp/2025 config reload" "$(received_commands)" "the pending reload runs"
+check "the files are updated" has default/timer.conf three
+check_output "^ecuser: /tmp/2025 config reload$" "the mail server is reloaded" received_commands
 check "another pull succeeds" pull
 check_equal "" "$(received_commands)" "the reload is not repeated"
 

@@ -26,7 +26,7 @@ check_output '^A    /opt/msys/ecelerity/etc/conf/default/ecelerity.conf$' "a nod
 check_code 0 "ecuser can pull although root's umask is 0077" at_neighbor as ecuser pull
 check_equal "" "$(at_neighbor job 1)" "the cron job is silent without changes"
 reload="ecuser: /tmp/2025 config reload"
-check_equal "$reload" "$(received_commands "$neighbor_root")" "only the first pull loads the bootstrapped files"
+check_equal "" "$(received_commands "$neighbor_root")" "no pull loads the sample configuration"
 
 sh_in_host "echo '# changed' >$etc/conf/default/new.conf"
 check_output '^Committed revision 2' "the manager commits" eccfg commit --add-all --message 'For all'
@@ -36,8 +36,9 @@ check_equal "$reload" "$(received_commands "$neighbor_root")" "its mail server i
 sh_in_host "echo '# changed again' >$etc/conf/default/new.conf"
 check "the manager commits" eccfg commit --message 'For all again'
 touch "$neighbor_root$mail_server/hangs"
-check_output 'the mail server failed to reload' "cron's mail reports a mail server that hangs" at_neighbor job 1
-check_output 'is not responding' "the command's output is included" at_neighbor job 1
+check_output 'failed its health check' "cron's mail reports a mail server that hangs" at_neighbor job 1
+cp "$WORK/output" "$WORK/mail"
+check_output 'is not responding' "the command's output is included" cat "$WORK/mail"
 rm "$neighbor_root$mail_server/hangs"
 
 echo node_name=west2 >>"$neighbor_root$etc/cluster.boot"
