@@ -1,6 +1,9 @@
 //! All paths that the product uses, relative to one root.
 
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+
+use nix::unistd::User;
 
 /// The paths of an installation. The root is `/` in production, and `--root DIR` relocates everything.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,6 +23,11 @@ impl Layout {
         Self { root: directory.into(), is_personal: true }
     }
 
+    /// Whether this is the machine's own installation, as opposed to one below `--root`.
+    pub fn is_system(&self) -> bool {
+        self.root == Path::new("/")
+    }
+
     /// Whether this is a [`Layout::personal`].
     pub fn is_personal(&self) -> bool {
         self.is_personal
@@ -28,6 +36,15 @@ impl Layout {
     /// The directory that holds all state: `/var/ecconfigd`.
     pub fn state(&self) -> PathBuf {
         self.root.join("var/ecconfigd")
+    }
+
+    /// The user that the server runs as: the owner of [`Layout::state`], or `ecuser` if that is root or unknown.
+    pub fn server_user(&self) -> String {
+        let owner = self.state().metadata().map_or(0, |metadata| metadata.uid());
+        match User::from_uid(owner.into()) {
+            Ok(Some(user)) if owner != 0 => user.name,
+            _ => "ecuser".to_owned(),
+        }
     }
 
     /// The number of the format that [`Layout::state`] is in: `/var/ecconfigd/format`.
@@ -202,7 +219,7 @@ impl Layout {
 
     /// Whether this is the system's installation, and systemd is running (sd_booted(3)).
     pub fn has_systemd(&self) -> bool {
-        self.root == Path::new("/") && Path::new("/run/systemd/system").exists()
+        self.is_system() && Path::new("/run/systemd/system").exists()
     }
 
     /// The root directory of the installation.

@@ -15,7 +15,7 @@ const WAITING: &str = "/var/lib/ecconfigd/waiting";
 
 /// Whether this is the packaged installation. Other installations have nothing to swap.
 pub fn is_packaged(layout: &Layout) -> bool {
-    layout.root() == Path::new("/") && Path::new(SCRIPT).exists()
+    layout.is_system() && Path::new(SCRIPT).exists()
 }
 
 /// Whether the package is waiting for a takeover.
@@ -24,7 +24,7 @@ pub fn is_waiting(layout: &Layout) -> bool {
 }
 
 /// A script step that root has prepared. It can run after privileges are dropped. Dropping it cancels the step.
-pub struct SwitchStep(Option<Child>);
+pub struct SwitchStep(Child);
 
 impl SwitchStep {
     /// Starts a shell that runs `step` of the script once [`Self::run`] is called. Requires root on a packaged host.
@@ -33,7 +33,7 @@ impl SwitchStep {
     /// If the caller is not root, or the shell cannot be started.
     pub fn prepare(layout: &Layout, step: &str) -> io::Result<Self> {
         if !is_packaged(layout) {
-            return Ok(Self(None));
+            return Self::spawn("true");
         }
         if !geteuid().is_root() {
             return Err(io::Error::other("only root can switch the programs on this host"));
@@ -49,18 +49,16 @@ impl SwitchStep {
         let mut shell = Command::new("/bin/sh");
         // The shell waits for a line from `run`, and exits if the pipe is closed instead.
         shell.args(["-c", &format!("read -r _ || exit; exec </dev/null; {commands}")]);
-        let child = shell.env_clear().current_dir("/").stdin(Stdio::piped()).spawn()?;
-        Ok(Self(Some(child)))
+        shell.env_clear().current_dir("/").stdin(Stdio::piped()).spawn().map(Self)
     }
 
     /// Runs the step and waits for it.
     ///
     /// # Errors
     /// If the script fails, in which case it has printed the reason.
-    pub fn run(self) -> io::Result<()> {
-        let Some(mut child) = self.0 else { return Ok(()) };
-        child.stdin.take().expect("stdin is piped").write_all(b"\n")?;
-        if child.wait()?.success() {
+    pub fn run(mut self) -> io::Result<()> {
+        self.0.stdin.take().expect("stdin is piped").write_all(b"\n")?;
+        if self.0.wait()?.success() {
             Ok(())
         } else {
             Err(io::Error::other(format!("{SCRIPT} failed (see its output above)")))

@@ -6,9 +6,7 @@ use std::time::SystemTime;
 
 use clap::{Parser, ValueEnum};
 use ecconfigd_base::audit::{self, AuditNotes};
-use ecconfigd_base::files::{
-    Owner, OwnerError, become_user_by_name, is_controlled_by_root, server_user,
-};
+use ecconfigd_base::files::{Owner, OwnerError, become_user_by_name, is_controlled_by_root};
 use ecconfigd_base::help::{examples, exit_status};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::message::{Message, ToMessage};
@@ -121,12 +119,10 @@ impl Arguments {
     }
 
     fn user(&self) -> String {
-        const DEFAULT: &str = "ecuser";
-        match (&self.user, self.service, server_user(&Layout::new("/"), DEFAULT)) {
-            (Some(user), ..) => user.clone(),
-            (None, Service::Ecconfigd, Ok(Some(user))) => user.name,
-            (None, ..) => DEFAULT.to_owned(),
-        }
+        self.user.clone().unwrap_or_else(|| match self.service {
+            Service::Ecconfigd => Layout::new("/").server_user(),
+            Service::Ecwebui | Service::Msyspg => "ecuser".to_owned(),
+        })
     }
 
     /// Creates the certificate and returns a summary to print.

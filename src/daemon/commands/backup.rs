@@ -203,7 +203,7 @@ fn print_advice_after_restore(layout: &Layout, mode: RestoreMode) {
              cluster\" in /usr/share/doc/ecconfigd/backup.md.",
         );
     }
-    if geteuid().is_root() && layout.root() == Path::new("/") {
+    if geteuid().is_root() && layout.is_system() {
         print::warning("the restored files belong to root, because the user ecuser does not exist");
     }
 }

@@ -10,8 +10,7 @@ use ecconfigd_tls::Fingerprint;
 
 /// Prints the banner on standard output, unless the server runs as a service.
 pub(crate) fn print(layout: &Layout, addresses: &[SocketAddr], fingerprint: Fingerprint) {
-    let is_installed = layout.root() == Path::new("/");
-    let is_service = is_installed || std::env::var_os("NOTIFY_SOCKET").is_some();
+    let is_service = layout.is_system() || std::env::var_os("NOTIFY_SOCKET").is_some();
     if is_service && !stdout().is_terminal() {
         return;
     }
@@ -19,7 +18,7 @@ pub(crate) fn print(layout: &Layout, addresses: &[SocketAddr], fingerprint: Fing
     let initial_passwords = layout.initial_passwords();
     let password = if initial_passwords.exists() {
         format!("see {}", quoted(&initial_passwords))
-    } else if is_installed {
+    } else if layout.is_system() {
         "to set a new one, run `ecconfigd passwd admin`".to_owned()
     } else {
         format!("to set a new one, run `ecconfigd --root {} passwd admin`", quoted(layout.root()))
@@ -27,7 +26,7 @@ pub(crate) fn print(layout: &Layout, addresses: &[SocketAddr], fingerprint: Fing
     let certificate = quoted(&layout.certificates().join("server.crt"));
     // A demo is usually started in the project's own checkout, where a clone would get in the way.
     let clone =
-        if is_installed { "config".to_owned() } else { quoted(&layout.root().join("clone")) };
+        if layout.is_system() { "config".to_owned() } else { quoted(&layout.root().join("clone")) };
     let banner = format!(
         "
 ecconfigd {} is running. Press Ctrl-C to stop it.

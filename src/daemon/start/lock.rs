@@ -4,7 +4,6 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::Path;
 use std::process;
 
 use ecconfigd_base::layout::Layout;
@@ -66,7 +65,7 @@ pub(crate) fn acquire(layout: &Layout) -> Result<ServerLock, Failure> {
 }
 
 fn held_by(layout: &Layout, holder: libc::pid_t) -> Failure {
-    let is_beside_service = layout.root() == Path::new("/")
+    let is_beside_service = layout.is_system()
         && std::env::var_os("NOTIFY_SOCKET").is_none()
         && socket_unit::is_active();
     let hint = if is_beside_service {

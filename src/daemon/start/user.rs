@@ -1,9 +1,7 @@
 //! Drops root privileges. If root starts the server manually, for example to watch its log, it must not leave files
 //! that the service cannot write later. Nor may the service user be able to trick root into writing other files.
 
-use std::fs;
 use std::os::unix::fs::{MetadataExt, chown};
-use std::path::Path;
 
 use ecconfigd_accounts::SERVICE;
 use ecconfigd_base::files;
@@ -19,9 +17,8 @@ use crate::daemon::failure::Failure;
 /// any thread is spawned.
 pub(crate) fn become_service(args: &mut Args) -> Result<(), Failure> {
     let layout = args.layout();
-    if !is_root_on_system_installation(&layout)
-        || args.command.as_ref().is_some_and(HostCommand::opens_callers_file)
-    {
+    let switches_later = args.command.as_ref().is_some_and(HostCommand::opens_callers_file);
+    if !geteuid().is_root() || !layout.is_system() || switches_later {
         return Ok(());
     }
     let is_server = args.command.is_none();
@@ -34,41 +31,30 @@ pub(crate) fn become_service(args: &mut Args) -> Result<(), Failure> {
         return Ok(());
     };
     if is_server || !layout.state().exists() {
-        create_state_owned_by(&layout, &user)?;
+        create_state(&layout)?;
     }
     files::become_user(&user)
         .map_err(|error| Failure::system(format!("cannot switch to user {}: {error}", user.name)))
 }
 
 fn server_user(layout: &Layout) -> Result<Option<User>, Failure> {
-    files::server_user(layout, SERVICE)
-        .map_err(|error| Failure::system(format!("cannot look up the server's user: {error}")))
+    let name = layout.server_user();
+    User::from_name(&name)
+        .map_err(|error| Failure::system(format!("cannot look up user {name}: {error}")))
 }
 
-fn is_root_on_system_installation(layout: &Layout) -> bool {
-    geteuid().is_root() && layout.root() == Path::new("/")
-}
-
-/// Creates the state directory if it is missing, owned by the service user.
+/// Creates the state directory if it is missing. If it belongs to root, gives it to the server's user.
 pub(crate) fn create_state(layout: &Layout) -> Result<(), Failure> {
-    match server_user(layout)? {
-        Some(user) if is_root_on_system_installation(layout) => {
-            create_state_owned_by(layout, &user)
-        }
-        _ => first_start::create_state(layout),
-    }
-}
-
-/// Creates the directory as root, and makes `user` its owner unless it already belongs to someone other than root.
-fn create_state_owned_by(layout: &Layout, user: &User) -> Result<(), Failure> {
+    let Some(user) = server_user(layout)?.filter(|_| geteuid().is_root() && layout.is_system())
+    else {
+        return first_start::create_state(layout);
+    };
     state_format::check(layout)?;
     first_start::create_state(layout)?;
     let state = layout.state();
     let failed = |error| Failure::cannot_create(format!("cannot use {}: {error}", state.display()));
-    if fs::metadata(&state).map_err(failed)?.uid() != 0 {
+    if state.metadata().map_err(failed)?.uid() != 0 {
         return Ok(());
     }
-    let owner = user.uid.as_raw();
-    let group = user.gid.as_raw();
-    chown(&state, Some(owner), Some(group)).map_err(failed)
+    chown(&state, Some(user.uid.as_raw()), Some(user.gid.as_raw())).map_err(failed)
 }

@@ -1,11 +1,9 @@
 //! Queries systemd about `ecconfigd.socket`, for commands and for a manually started server.
 
 use std::net::SocketAddr;
-use std::path::Path;
 use std::process::Command;
 
-/// Exists if systemd is running (sd_booted(3)).
-const SYSTEMD: &str = "/run/systemd/system";
+use ecconfigd_base::layout::Layout;
 
 /// The hint shown when the active unit holds the port or the lock that the user needs.
 pub(crate) const STOP_HINT: &str = "first run `systemctl stop ecconfigd.socket ecconfigd.service`";
@@ -22,7 +20,7 @@ pub(crate) fn is_active() -> bool {
 
 /// Returns a property of the unit as `NAME=VALUE` lines, because systemd 219 has no `--value`.
 fn property(name: &str) -> Option<String> {
-    if !Path::new(SYSTEMD).exists() {
+    if !Layout::new("/").has_systemd() {
         return None;
     }
     // systemctl has no short timeout of its own.

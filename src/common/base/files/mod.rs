@@ -13,7 +13,7 @@ pub use file_stamp::FileStamp;
 pub use mounts::{Unavailable, check_available, check_visible, mount_id, mount_points_below};
 pub use owner::{
     ActingAsOwner, Owner, OwnerError, act_as_owner, act_as_owner_of, become_user,
-    become_user_by_name, become_user_with_second, server_user, swap_users,
+    become_user_by_name, become_user_with_second, swap_users,
 };
 pub use path_control::{first_non_root_ancestor, is_controlled_by_root};
 pub use replacement::on_replacement;

@@ -12,7 +12,6 @@ use nix::unistd::{
     seteuid, setgroups, setresgid, setresuid,
 };
 
-use crate::layout::Layout;
 use crate::message::{Message, ToMessage};
 
 /// The user and group that own a file.
@@ -52,16 +51,6 @@ impl ToMessage for OwnerError {
                 Message::new(format!("cannot switch to user {user}")).because(source)
             }
         }
-    }
-}
-
-/// The user that the server runs as: the owner of its directory, unless that is missing, root's or an unknown user's.
-/// `None` if the user `default` does not exist either.
-pub fn server_user(layout: &Layout, default: &str) -> nix::Result<Option<User>> {
-    let owner = fs::metadata(layout.state()).map_or(0, |metadata| metadata.uid());
-    match User::from_uid(Uid::from_raw(owner))? {
-        Some(user) if !user.uid.is_root() => Ok(Some(user)),
-        _ => User::from_name(default),
     }
 }
 

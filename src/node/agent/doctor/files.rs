@@ -2,7 +2,6 @@
 
 use std::cmp::Reverse;
 use std::fs::File;
-use std::path::Path;
 
 use ecconfigd_accounts::SERVICE;
 use ecconfigd_base::message::ToMessage;
@@ -199,7 +198,7 @@ pub fn check_permissions(examination: &Examination<'_>) -> Result<DoctorResult, 
         _ => geteuid().to_string(),
     };
     // With `--root`, all programs run as the caller.
-    if user != SERVICE && layout.root() == Path::new("/") {
+    if user != SERVICE && layout.is_system() {
         let summary = format!("the mail server runs as {SERVICE}, and this check as {user}");
         return Ok(DoctorResult::unknown(check, summary));
     }

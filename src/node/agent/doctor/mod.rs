@@ -36,9 +36,7 @@ use ecconfigd_worktree::WorkingCopy;
 use serde::Serialize;
 
 use self::masking::{Masker, mask_arguments};
-pub use self::protections::{
-    DisabledProtection, SHARED_USER_FIX, SHARED_USER_RISK, shares_user_with_server,
-};
+pub use self::protections::{DisabledProtection, shared_server_user};
 pub use self::result::{DoctorResult, DoctorStatus};
 use crate::mail_server::confirm::HEALTH_TIMEOUT;
 use crate::mail_server::console::{console_command, known_product};

@@ -1,9 +1,6 @@
 //! Lists the protections that are off. That is a choice of the site, and so never a failed check.
 
-use std::path::Path;
-
 use ecconfigd_accounts::SERVICE;
-use ecconfigd_base::files::server_user;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_fleet::probe::rules_for;
 use ecconfigd_momentum::assumptions::{STATS_PATH, STATS_SCRIPT};
@@ -30,19 +27,14 @@ pub struct DisabledProtection {
     pub fix: String,
 }
 
-/// What can happen if [`shares_user_with_server`].
-pub const SHARED_USER_RISK: &str =
-    "a break-in at a mail server on this host reaches the configuration server's keys and secrets";
-/// How to prevent [`SHARED_USER_RISK`].
-pub const SHARED_USER_FIX: &str =
-    "follow \"Give the server its own user\" in /usr/share/doc/ecconfigd/install.md";
-
-/// Whether a configuration server has run on this host as the mail server's user.
-pub fn shares_user_with_server(layout: &Layout) -> bool {
-    let user = server_user(layout, SERVICE).ok().flatten();
-    layout.root() == Path::new("/")
-        && layout.state_format().exists()
-        && user.is_some_and(|user| user.name == SERVICE)
+/// The missing protection, if a configuration server has run on this host as the mail server's user.
+pub fn shared_server_user(layout: &Layout) -> Option<DisabledProtection> {
+    let is_server = layout.is_system() && layout.state_format().exists();
+    (is_server && layout.server_user() == SERVICE).then(|| DisabledProtection {
+        name: "server-user",
+        consequence: "a break-in at a mail server on this host reaches all keys and secrets",
+        fix: "see \"Give the server its own user\" in /usr/share/doc/ecconfigd/install.md".into(),
+    })
 }
 
 /// The protections that are off on this node. `carries_mail` is false on the cluster manager, to which the
@@ -90,9 +82,6 @@ pub fn disabled(examination: &Examination<'_>, carries_mail: bool) -> Vec<Disabl
     if !carries_mail {
         return disabled;
     }
-    if shares_user_with_server(context.layout) {
-        add("server-user", SHARED_USER_RISK, SHARED_USER_FIX.to_owned());
-    }
     if CounterSource::of(context, || LoadSummary::of(site.as_ref()?).stats_listener).is_none() {
         let fix = format!(
             "load the script {STATS_SCRIPT} for {STATS_PATH}, or set {}",
@@ -107,12 +96,10 @@ pub fn disabled(examination: &Examination<'_>, carries_mail: bool) -> Vec<Disabl
         add("probe", probe_consequence, "unset ECCFG_PROBE".to_owned());
     }
     if matches!(configured_command(context, RESTART_VARIABLE), Ok(None)) {
-        let fix = if examination.has_console() {
-            "run `/usr/lib/ecconfigd/momentum-helper --enable`".to_owned()
-        } else {
-            format!("set {RESTART_VARIABLE}")
-        };
+        let helper = "/usr/lib/ecconfigd/momentum-helper";
+        let fix = format!("run `{helper} --enable` for Momentum, or else set {RESTART_VARIABLE}");
         add("restart", "a mail server that a change kills stays down", fix);
     }
+    disabled.extend(shared_server_user(context.layout));
     disabled
 }

@@ -8,14 +8,8 @@ use crate::mail_server::confirm::HEALTH_TIMEOUT;
 use crate::mail_server::shell::configured_command;
 
 /// The commands that no other check runs, because they would change or burden the mail server.
-const UNTESTED_COMMANDS: [&str; 6] = [
-    "ECCFG_RELOAD",
-    "ECCFG_RESTART",
-    "ECCFG_RESTORE",
-    "ECCFG_HOOK",
-    "ECCFG_PROBE_COMMAND",
-    "ECCFG_RUNNING",
-];
+const UNTESTED_COMMANDS: &str =
+    "ECCFG_RELOAD ECCFG_RESTART ECCFG_RESTORE ECCFG_HOOK ECCFG_PROBE_COMMAND ECCFG_RUNNING";
 
 /// Tests that a unit keeps this node up to date.
 pub fn check_updates(examination: &Examination<'_>) -> DoctorResult {
@@ -34,18 +28,15 @@ pub fn check_updates(examination: &Examination<'_>) -> DoctorResult {
 /// Tests that none of [`UNTESTED_COMMANDS`] needs the privileges that `NoNewPrivileges=` denies.
 pub fn check_commands(examination: &Examination<'_>) -> Result<DoctorResult, Error> {
     let check = DoctorCheck::Commands;
-    let mut found = Vec::new();
-    for variable in UNTESTED_COMMANDS {
+    let fix = "use `eccfg helper`, as described in /usr/share/doc/ecconfigd/nodes.md";
+    for variable in UNTESTED_COMMANDS.split(' ') {
         let line = configured_command(examination.context, variable)?.unwrap_or_default();
-        found.extend(privileged_program(&line).map(|name| format!("{variable} runs {name}")));
+        if let Some(name) = privileged_program(&line) {
+            let summary = format!("{variable} runs {name}, which cannot work in eccfg's units");
+            return Ok(DoctorResult::failed(check, summary, fix));
+        }
     }
-    if found.is_empty() {
-        return Ok(DoctorResult::passed(check, "no command runs sudo, su or pkexec"));
-    }
-    let summary = format!("{}, which cannot work in eccfg's units", found.join(" and "));
-    let fix =
-        "use `eccfg helper`; see \"The privileged helper\" in /usr/share/doc/ecconfigd/nodes.md";
-    Ok(DoctorResult::failed(check, summary, fix))
+    Ok(DoctorResult::passed(check, "no command runs sudo, su or pkexec"))
 }
 
 /// The first program in a shell command that switches users.

@@ -88,12 +88,9 @@ fn become_service_user(session: &mut Session, writes_server_files: bool) -> Resu
             chown_if_safe(tree, &user).map_err(Error::file(tree))?;
         }
     }
-    if writes_server_files
-        && let Some(server) = files::server_user(layout, SERVICE).map_err(user_error)?
-    {
-        return files::become_user_with_second(&user, &server).map_err(user_error);
-    }
-    files::become_user(&user).map_err(user_error)
+    let second = if writes_server_files { layout.server_user() } else { SERVICE.to_owned() };
+    let second = User::from_name(&second).map_err(user_error)?;
+    files::become_user_with_second(&user, second.as_ref().unwrap_or(&user)).map_err(user_error)
 }
 
 /// Runs `work` as the owner of the server's files, who may not be the owner of the node's.

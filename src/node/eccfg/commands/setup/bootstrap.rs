@@ -1,7 +1,7 @@
 //! `eccfg bootstrap`: checks out the configuration for the first time, or sets up a node again whose state is in
 //! another format.
 
-use ecconfigd_agent::doctor::{SHARED_USER_FIX, SHARED_USER_RISK, shares_user_with_server};
+use ecconfigd_agent::doctor::shared_server_user;
 use ecconfigd_agent::{
     AgentState, NodeIdentity, TreeCheck, commits_of, fetch_commit, first_contact, head_release,
     is_node_working_copy, known_name, lock, secrets, send_report,
@@ -62,9 +62,9 @@ pub fn run(
     }
 
     ensure_no_working_copy(&paths)?;
-    if shares_user_with_server(&session.layout) {
+    if let Some(shared) = shared_server_user(&session.layout) {
         let warning = Message::new("the configuration server runs as ecuser, like a mail server");
-        session.output.warn(warning.note(SHARED_USER_RISK).hint(SHARED_USER_FIX));
+        session.output.warn(warning.note(shared.consequence).hint(shared.fix));
     }
     let chosen = options.clustername.as_deref();
     trust_server(

@@ -13,10 +13,9 @@ const TIMERS: &str = "eccfg-pull.timer eccfg-put-running.timer";
 /// Prepares root's step if this command sets up the machine's own working copy.
 pub fn prepare(session: &Session, command: &EccfgCommand) -> Result<Option<SwitchStep>, Error> {
     let layout = &session.layout;
+    let has_copy = layout.working_copy().join(".git").exists();
     let sets_up_node = match command {
-        EccfgCommand::Bootstrap(options) => {
-            !options.if_missing || !layout.working_copy().join(".git").exists()
-        }
+        EccfgCommand::Bootstrap(options) => !(options.if_missing && has_copy),
         EccfgCommand::Takeover(options) => !options.undo && !options.finish,
         _ => false,
     };
