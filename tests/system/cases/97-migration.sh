@@ -48,9 +48,6 @@ old_commit() { # TEXT
 new_commit() { # HOST TEXT
     eccfg_at "$1" pull && write "$1" default/ecelerity.conf "$2" && eccfg_at "$1" commit --message "$2" default/ecelerity.conf
 }
-is_stable() { # REVISION
-    at manager in_host grep -E "\"stable\":\{\"own\":\{[^}]*\"revision\":$1," /var/ecconfigd/repo/default/ecconfigd-orders.json
-}
 programs() {
     at manager original_files | grep -v -e /var/ecconfigd/ -e /opt/msys/ecelerity/etc/
 }
@@ -111,7 +108,7 @@ check_code 64 "an undo that would lose a revision is rejected" at manager in_hos
 check "a server starts on a node" at mta1 in_host systemctl start ecconfigd
 check_within 20 "that server responds" at mta1 responds
 at mta1 in_host install -o ecuser -m 600 /dev/null /var/ecconfigd/logins
-check_within 150 "the new revision becomes stable" is_stable 6
+check "the new revision becomes stable" eccfg_at mta2 rollout wait --timeout 100s 6
 section "Undo the migration"
 at manager in_host bash -c "cd; $(cat "$blocks/01")" || true
 check_output '^6$' "pasting the undo again loads nothing twice" at manager in_host svnlook youngest /var/ecconfigd/repo/default

@@ -32,6 +32,8 @@ mail_server_create() { # [ROOT]
     echo "Threads = 4" >"$root$mail_server/running"
     chown --reference="$root/var/ecconfigd" "$root$mail_server"
     in_host touch /tmp/2025
+    # It also starts at every boot.
+    install -D -m 0644 /dev/stdin "$root/etc/tmpfiles.d/mail-server.conf" <<<'f /tmp/2025'
 }
 
 # Prints and clears the commands that the fake mail server received, except for health checks.
