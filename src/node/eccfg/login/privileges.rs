@@ -43,7 +43,7 @@ pub fn drop_privileges(session: &mut Session, command: &EccfgCommand) -> Result<
 
 /// Switches from root to the service user for a read-only command, without changing any file's owner.
 pub fn drop_privileges_read_only(layout: &Layout) -> Result<(), Error> {
-    if !geteuid().is_root() || layout.root() != Path::new("/") {
+    if !geteuid().is_root() || !layout.is_system() {
         return Ok(());
     }
     match User::from_name(SERVICE).map_err(user_error)? {
@@ -63,7 +63,7 @@ fn user_error(errno: nix::Error) -> Error {
 /// [`Error::File`] if the files cannot be chowned, [`Error::Refused`] if the switch fails.
 fn become_service_user(session: &mut Session, writes_server_files: bool) -> Result<(), Error> {
     let layout = &session.layout;
-    if !geteuid().is_root() || layout.root() != Path::new("/") {
+    if !geteuid().is_root() || !layout.is_system() {
         return Ok(());
     }
     reject_foreign_link(&layout.working_copy())?;
