@@ -1,6 +1,6 @@
 //! What eccfg does for the agent.
 
-use ecconfigd_agent::{AgentEvent, AgentHost, Context, Error, Login};
+use ecconfigd_agent::{AgentEvent, AgentHost, Error, Login};
 use ecconfigd_api::output::FilesResult;
 use ecconfigd_client::{Credentials, PasswordSource, RedactedReport, Remote, TransferProgress};
 use ecconfigd_momentum::Address;
@@ -70,19 +70,5 @@ impl AgentHost for Session {
 
     fn try_report(&self, working_copy: &WorkingCopy, report: RedactedReport) {
         try_report(self, working_copy, report);
-    }
-}
-
-impl Session {
-    /// Calls the agent, and adds the files and revisions that its events name to a command's `result`.
-    pub fn with_agent<T>(
-        &self,
-        result: &mut FilesResult,
-        call: impl FnOnce(Context<'_>) -> T,
-    ) -> T {
-        self.agent_result.replace(Some(std::mem::take(result)));
-        let outcome = call(self.agent());
-        *result = self.agent_result.take().unwrap_or_default();
-        outcome
     }
 }

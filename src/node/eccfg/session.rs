@@ -96,6 +96,18 @@ impl Session {
         Context { layout: &self.layout, environment, host: self }
     }
 
+    /// Calls the agent, and adds the files and revisions that its events name to a command's `result`.
+    pub fn with_agent<T>(
+        &self,
+        result: &mut FilesResult,
+        call: impl FnOnce(Context<'_>) -> T,
+    ) -> T {
+        self.agent_result.replace(Some(std::mem::take(result)));
+        let outcome = call(self.agent());
+        *result = self.agent_result.take().unwrap_or_default();
+        outcome
+    }
+
     /// The paths of the working copy, which may not exist yet.
     pub fn paths(&self) -> Result<WorkingCopyPaths, Error> {
         if let Some(checkout) = &self.temporary_checkout {

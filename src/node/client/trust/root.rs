@@ -2,13 +2,13 @@
 //!
 //! The node's own trust store cannot serve: the service user writes it, and so can whoever breaks into the mail server.
 
-use std::collections::BTreeSet;
 use std::fs::{self, File, Permissions};
 use std::io;
 use std::os::unix::fs::{FileExt, PermissionsExt};
 use std::path::Path;
 
 use ecconfigd_base::layout::Layout;
+use ecconfigd_git::protocol::member_list_tag;
 use ecconfigd_momentum::Address;
 use ecconfigd_tls::{self as tls, KeyId};
 
@@ -17,96 +17,118 @@ use super::{PinnedKey, TrustStore, parse, read, to_text};
 use crate::state_directory::write_error;
 use crate::{Error, LocalError};
 
-/// The line that sets [`RootTrust::is_server`].
-const SERVER_LINE: &str = "# This host is one of these servers.\n";
-/// Starts a line for each of [`RootTrust::hosts`]. A PEM parser skips such lines.
-const HOST_PREFIX: &str = "# server ";
+// These lines come before the pins or the PEM text, whose parsers skip them.
+const MEMBERS: &str = "# members:";
+const ADDRESS: &str = "# address:";
+const OWN_KEY: &str = "# own key:";
 
 /// The content of [`Layout::root_trust`].
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RootTrust {
-    /// The servers that root has verified, and the members that those have listed.
-    pub servers: TrustStore,
-    /// The host names and addresses of these servers, which count only with CAs.
-    hosts: BTreeSet<String>,
-    /// Whether this host has had the private key of one of them. A certificate proves nothing, because the service user
-    /// can create one on any node.
-    is_server: bool,
+    /// What root has verified. A key leaves it once it is in a member list, so that a later list can remove it.
+    verified: TrustStore,
+    /// The addresses that root has named, which count only with CAs.
+    addresses: Vec<Address>,
+    /// The last member list from a trusted server.
+    members: String,
+    /// A trusted key whose private half this host has had. A certificate proves nothing, because the service user can
+    /// create one on any node.
+    own_key: Option<KeyId>,
 }
 
 impl RootTrust {
-    /// Loads the file. If it is missing, root trusts only the local server.
+    /// Trusts only the local server, because a host that root has never set up as a node knows no other.
+    pub const fn empty() -> Self {
+        let verified = TrustStore::empty();
+        Self { verified, addresses: Vec::new(), members: String::new(), own_key: None }
+    }
+
+    /// Loads the file, which may be missing.
     ///
     /// # Errors
     /// [`Error::Local`] if it cannot be read or parsed.
     pub fn load(layout: &Layout) -> Result<Self, Error> {
         let path = layout.root_trust();
         let text = read(&path)?.unwrap_or_default();
-        let is_server = text.contains(SERVER_LINE);
-        let hosts = text.lines().filter_map(|line| line.strip_prefix(HOST_PREFIX));
-        let hosts = hosts.map(str::to_owned).collect();
-        let servers = if let Some(start) = text.find("-----BEGIN ") {
+        let values = |name| text.lines().filter_map(move |line| line.strip_prefix(name));
+        let verified = if let Some(start) = text.find("-----BEGIN ") {
             TrustStore::Authorities(text[start..].trim_end().to_owned())
         } else {
             TrustStore::Keys(parse(&text).map_err(|line| LocalError::InvalidPin { path, line })?)
         };
-        Ok(Self { servers, hosts, is_server })
+        Ok(Self {
+            verified,
+            addresses: values(ADDRESS).filter_map(|value| value.trim().parse().ok()).collect(),
+            members: values(MEMBERS).map(str::trim).collect(),
+            own_key: values(OWN_KEY).find_map(|value| value.trim().parse().ok()),
+        })
     }
 
-    /// Whether any certificate of the local server is trusted, so that a new key needs no step on its own host. A host
-    /// that root has never set up as a node knows no other server.
+    fn servers(&self) -> TrustStore {
+        self.verified.clone().with_keys(listed_members(&self.members))
+    }
+
+    /// Whether any certificate of the local server is trusted, so that a new key needs no step on its own host.
     pub fn trusts_local_server(&self) -> bool {
-        self.is_server || self.servers.is_empty()
+        let servers = self.servers();
+        servers.is_empty() || self.own_key.is_some_and(|key| servers.accepts(key))
     }
 
     /// The servers that root trusts, with the local one if that applies.
     pub fn trusted(&self, layout: &Layout) -> TrustStore {
-        let servers = self.servers.clone();
+        let servers = self.servers();
         if self.trusts_local_server() { servers.with_local_server(layout) } else { servers }
     }
 
     /// Whether a trusted server may have this address. A key is trusted at any address.
-    pub fn allows_name(&self, address: &Address) -> bool {
-        matches!(self.servers, TrustStore::Keys(_))
-            || self.hosts.contains(&address.host.to_ascii_lowercase())
+    pub fn allows(&self, address: &Address) -> bool {
+        let listed = listed_members(&self.members).filter_map(|(_, address)| address);
+        let mut known = listed.chain(self.addresses.clone()).map(|known| known.with_default_port());
+        matches!(self.verified, TrustStore::Keys(_))
+            || known.any(|known| known == address.with_default_port())
     }
 
-    /// Whether this entry of a member list is trusted.
-    pub fn has(&self, (key, address): &(KeyId, Option<Address>)) -> bool {
-        self.servers.accepts(*key) && address.iter().all(|address| self.allows_name(address))
+    /// The tag of the member list, as for [`super::KnownMembers::tag`].
+    pub fn tag(&self) -> u64 {
+        member_list_tag(&self.members)
     }
 
     /// Adds a server that root has verified.
     pub fn add(&mut self, address: &Address, verified: TrustStore) {
-        self.servers.add(verified);
-        self.hosts.insert(address.host.to_ascii_lowercase());
-    }
-
-    /// Like [`Self::add`], but drops all other servers.
-    pub fn replace(&mut self, address: &Address, verified: TrustStore) {
-        *self = Self { servers: TrustStore::empty(), hosts: BTreeSet::new(), is_server: false };
-        self.add(address, verified);
-    }
-
-    /// Adds an entry of a member list.
-    pub fn add_member(&mut self, member: (KeyId, Option<Address>)) {
-        self.hosts.extend(member.1.iter().map(|address| address.host.to_ascii_lowercase()));
-        self.servers = self.servers.clone().with_keys([member]);
-    }
-
-    /// Follows a member list, if root trusts its sender. `is_verified` means that the sender's certificate was checked
-    /// against this file. The `removed` keys are dropped, except for the sender's, so the list never becomes empty.
-    pub fn learn(&mut self, sender: &PinnedKey, is_verified: bool, list: &str, removed: &[KeyId]) {
-        match &mut self.servers {
-            TrustStore::Keys(pins) if pins.iter().any(|pin| pin.key == sender.key) => {
-                pins.retain(|pin| pin.key == sender.key || !removed.contains(&pin.key));
-            }
-            TrustStore::Authorities(_)
-                if is_verified
-                    && self.hosts.contains(&sender.address.host.to_ascii_lowercase()) => {}
-            _ => return,
+        self.verified.add(verified);
+        if !self.allows(address) {
+            self.addresses.push(address.clone());
         }
-        listed_members(list).for_each(|member| self.add_member(member));
+    }
+
+    /// Drops the keys that are not among these pins. One that has just been replaced may have listed false members.
+    pub fn keep_only(&mut self, pins: &TrustStore) {
+        self.verified = self.servers().limited_to(pins);
+        self.members.clear();
+    }
+
+    /// Follows a member list, if root trusts its sender and it is about the same cluster. `is_verified` means that the
+    /// sender's certificate was checked against this file.
+    pub fn learn(&mut self, sender: &PinnedKey, is_verified: bool, list: &str) {
+        let is_trusted = match self.servers() {
+            TrustStore::Authorities(_) => is_verified && self.allows(&sender.address),
+            keys => keys.accepts(sender.key),
+        };
+        let has = |list, key| listed_members(list).any(|(listed, _)| listed == key);
+        let is_related = self.members.is_empty()
+            || has(&self.members, sender.key)
+            || listed_members(list).any(|(key, _)| has(&self.members, key));
+        if !is_trusted || !is_related {
+            return;
+        }
+        if let TrustStore::Keys(pins) = &mut self.verified {
+            pins.retain(|pin| !has(list, pin.key));
+        }
+        // A standalone server lists nobody.
+        if !has(list, sender.key) {
+            self.verified = self.verified.clone().with_keys([(sender.key, None)]);
+        }
+        self.members = list.to_owned();
     }
 
     /// Opens the file for [`Self::save`], which then works after root has dropped its privileges.
@@ -124,16 +146,13 @@ impl RootTrust {
     /// # Errors
     /// [`Error::Local`] if it cannot be written.
     pub fn save(&self, layout: &Layout, file: &File) -> Result<(), Error> {
-        let has_own_key = || local_private_key(layout).is_some_and(|key| self.servers.accepts(key));
-        let text = match &self.servers {
-            TrustStore::Keys(pins) if self.is_server || has_own_key() => {
-                to_text(pins) + SERVER_LINE
-            }
+        let own_key = local_private_key(layout).filter(|key| self.servers().accepts(*key));
+        let mut text = format!("{MEMBERS} {}\n", self.members);
+        text.extend(self.addresses.iter().map(|address| format!("{ADDRESS} {address}\n")));
+        text.extend(own_key.or(self.own_key).map(|key| format!("{OWN_KEY} {key}\n")));
+        text += &match &self.verified {
             TrustStore::Keys(pins) => to_text(pins),
-            TrustStore::Authorities(pem) => {
-                let hosts = self.hosts.iter().map(|host| format!("{HOST_PREFIX}{host}\n"));
-                format!("{}{pem}\n", hosts.collect::<String>())
-            }
+            TrustStore::Authorities(pem) => format!("{pem}\n"),
         };
         overwrite(file, &text).map_err(|error| write_error(&layout.root_trust(), error))
     }
@@ -166,43 +185,82 @@ fn overwrite(file: &File, text: &str) -> io::Result<()> {
 mod tests {
     use super::*;
 
+    /// Server `n` has the address `cmN:2027`.
+    fn server(number: u8) -> PinnedKey {
+        parse(&list(&[number])).unwrap().remove(0)
+    }
+
+    fn list(numbers: &[u8]) -> String {
+        let entry = |number| format!("sha256//{number}{}= cm{number}:2027", "A".repeat(42));
+        numbers.iter().map(entry).collect::<Vec<_>>().join(", ")
+    }
+
+    fn trusting(numbers: &[u8]) -> RootTrust {
+        let mut root = RootTrust::empty();
+        for pin in numbers.iter().copied().map(server) {
+            root.add(&pin.address.clone(), TrustStore::Keys(vec![pin]));
+        }
+        root
+    }
+
+    fn trusted(root: &RootTrust) -> Vec<u8> {
+        let is_trusted =
+            |pin: PinnedKey| root.servers().accepts(pin.key) && root.allows(&pin.address);
+        (1..10).filter(|number| is_trusted(server(*number))).collect()
+    }
+
     #[test]
-    fn only_a_trusted_server_adds_members() {
-        let line = |number| format!("sha256//{number}{}= cm{number}:2027", "A".repeat(42));
-        let server = |number| parse(&line(number)).unwrap().remove(0);
-        let keys = TrustStore::Keys(vec![server(1)]);
-        let authorities = TrustStore::Authorities(String::new());
-        for (servers, sender, is_verified, is_added) in [
-            (&keys, 1, false, true),
-            (&keys, 2, true, false),
-            (&authorities, 1, true, true),
-            (&authorities, 1, false, false),
-            (&authorities, 2, true, false),
+    fn members_follow_the_lists_of_their_own_cluster() {
+        let mut root = trusting(&[1, 8]);
+        for (sender, listed, expected) in [
+            (2, &[1, 2][..], &[1, 8][..]),
+            (1, &[1, 2, 3], &[1, 2, 3, 8]),
+            (8, &[], &[1, 2, 3, 8]),
+            (8, &[8, 9], &[1, 2, 3, 8]),
+            (2, &[2, 3], &[2, 3, 8]),
+            (1, &[1, 2, 3], &[2, 3, 8]),
+            (3, &[], &[3, 8]),
         ] {
-            let mut root = RootTrust::load(&Layout::new("/nonexistent")).unwrap();
-            root.add(&server(1).address, servers.clone());
-            root.learn(&server(sender), is_verified, &line(3), &[server(1).key]);
-            let has = |number| root.has(&(server(number).key, Some(server(number).address)));
-            assert_eq!((has(1), has(2), has(3)), (true, false, is_added), "{servers:?} {sender}");
+            root.learn(&server(sender), true, &list(listed));
+            assert_eq!(trusted(&root), expected, "{sender} lists {listed:?}");
         }
     }
 
     #[test]
-    fn shorter_list_leaves_nothing_of_the_longer_one() {
+    fn certificate_from_a_ca_counts_only_at_a_known_address() {
+        let mut root = RootTrust::empty();
+        root.add(&server(1).address, TrustStore::Authorities(String::new()));
+        assert!(!root.allows(&"cm1:2028".parse().unwrap()));
+        for (sender, is_verified, expected) in
+            [(2, true, &[1][..]), (1, false, &[1]), (1, true, &[1, 3])]
+        {
+            root.learn(&server(sender), is_verified, &list(&[1, 3]));
+            assert_eq!(trusted(&root), expected, "{sender}");
+        }
+    }
+
+    #[test]
+    fn local_server_is_trusted_only_while_it_is_a_member() {
+        let mut root = RootTrust { own_key: Some(server(2).key), ..trusting(&[1]) };
+        for (listed, expected) in [(&[1, 2], true), (&[1, 3], false)] {
+            root.learn(&server(1), true, &list(listed));
+            assert_eq!(root.trusts_local_server(), expected);
+        }
+    }
+
+    #[test]
+    fn shorter_text_leaves_nothing_of_the_longer_one() {
         let directory = tempfile::tempdir().unwrap();
         let layout = Layout::new(directory.path());
-        assert!(RootTrust::load(&layout).unwrap().trusts_local_server());
+        assert_eq!(RootTrust::load(&layout).unwrap(), RootTrust::empty());
         assert!(RootTrust::open(&layout, false).is_err());
 
         let file = RootTrust::open(&layout, true).unwrap();
-        let pin = |number| format!("sha256//{number}{}= cm{number}:2027\n", "A".repeat(42));
-        for (text, is_server) in [(pin(1) + &pin(2), true), (pin(3), false)] {
-            let servers = TrustStore::Keys(parse(&text).unwrap());
-            let root = RootTrust { servers, hosts: BTreeSet::new(), is_server };
+        let own_key = Some(server(1).key);
+        let longer = RootTrust { members: list(&[4, 5]), own_key, ..trusting(&[1, 2]) };
+        for root in [longer, trusting(&[3])] {
             root.save(&layout, &file).unwrap();
-            let loaded = RootTrust::load(&layout).unwrap();
-            assert_eq!(loaded, root);
-            assert_eq!(loaded.trusts_local_server(), is_server);
+            assert_eq!(RootTrust::load(&layout).unwrap(), root);
         }
     }
 }

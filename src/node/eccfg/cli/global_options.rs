@@ -51,6 +51,7 @@ const WITH_SUBCLUSTER: &[&str] = &[
     "secret destroy-key",
     "secret keys",
     "secret recipient",
+    "register",
     "subcluster master",
     "subcluster slaves",
     "token create",

@@ -22,10 +22,15 @@ impl Session {
         Ok(is_auto.then(|| KnownMembers::load(&self.layout)))
     }
 
-    /// Whether the node has learned of members since root last ran a command, and this command can catch up.
-    pub(super) fn is_root_trust_behind(&self, known: &KnownMembers) -> bool {
-        let lacks_member = |root: RootTrust| known.trusted_keys().any(|member| !root.has(&member));
-        self.root_trust.is_some() && RootTrust::load(&self.layout).is_ok_and(lacks_member)
+    /// The tag of the member list that the node and root have, if either follows one. No list has the tag 0, so a server
+    /// sends its own if theirs differ.
+    pub(super) fn members_tag(&self) -> Result<Option<u64>, Error> {
+        let known = self.known_members()?.map(|known| known.tag());
+        if self.root_trust.is_none() {
+            return Ok(known);
+        }
+        let root = RootTrust::load(&self.layout)?.tag();
+        Ok(Some(if known.is_none_or(|known| known == root) { root } else { 0 }))
     }
 
     /// Whether a new connection would still accept the key of this one's server. False if that is unknown.
@@ -51,9 +56,7 @@ impl Session {
         let local = self.layout.cluster_members();
         let known = KnownMembers::path(&self.layout);
         let modified = |path| fs::metadata(path).and_then(|metadata| metadata.modified()).ok();
-        if modified(&local) <= modified(&known)
-            && !self.is_root_trust_behind(&KnownMembers::load(&self.layout))
-        {
+        if modified(&local) <= modified(&known) {
             return;
         }
         let file = fs::read(&local).ok().and_then(|text| serde_json::from_slice(&text).ok());
@@ -85,6 +88,9 @@ impl Session {
         list: &str,
         sender: &PinnedKey,
     ) -> Result<(), Error> {
+        // With CAs, only a connection for a person has been verified against root's.
+        let is_verified = self.known_credentials().is_some_and(is_personal);
+        self.update_root_trust(|root| root.learn(sender, is_verified, list))?;
         // Only a stored key can vouch for other keys, which then receive the stored credentials.
         if !stored_trust(&self.layout)?.accepts(sender.key) {
             return Ok(());
@@ -110,9 +116,6 @@ impl Session {
             }
         }
         updated.save(&self.layout)?;
-        // With CAs, only a connection for a person has been verified against root's.
-        let is_verified = self.known_credentials().is_some_and(is_personal);
-        self.update_root_trust(|root| root.learn(sender, is_verified, list, &removed))?;
         for address in known.addresses_of(&removed) {
             self.output.warn(format_args!(
                 "no longer trusting the previous key of {address}, which is not in the cluster's \

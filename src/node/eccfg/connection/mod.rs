@@ -233,9 +233,8 @@ fn connect(
     let addresses = session.allowed_addresses(credentials, addresses)?;
     let mut remote = timed("connect", || options.connect(&addresses, tls))?;
     tracing::debug!("connected to {}", remote.address());
-    if let Some(known) = session.known_members()? {
-        // No member list has the tag 0, so the server then sends its own.
-        remote.track_members(if session.is_root_trust_behind(&known) { 0 } else { known.tag() });
+    if let Some(tag) = session.members_tag()? {
+        remote.track_members(tag);
     }
     remote.log_in(credentials);
     Ok(remote)

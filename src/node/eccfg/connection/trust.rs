@@ -79,7 +79,7 @@ impl Session {
         let mut allowed = addresses.to_vec();
         if self.user.is_none() && self.verified_server.get().is_none() && is_personal(credentials) {
             let root = RootTrust::load(&self.layout)?;
-            allowed.retain(|address| root.allows_name(address));
+            allowed.retain(|address| root.allows(address));
         }
         match addresses.first() {
             Some(server) if allowed.is_empty() => Err(Error::refused(
@@ -128,13 +128,10 @@ pub fn trust_server(
     files: CallerFiles,
     changed: &mut ChangeFlag,
 ) -> Result<(), Error> {
-    let mut trust = TrustStore::load(&session.layout)?;
-    if is_pinned(session, server, options, &trust)? {
-        return Ok(());
+    match add_server(session, server, options, files)? {
+        Some(trust) => save_trust(session, server, &trust, changed),
+        None => Ok(()),
     }
-    let verified = verify(session, server, options, files)?;
-    trust.add(verified.clone());
-    save_trust(session, server, &trust, verified, changed)
 }
 
 /// Like [`trust_server`], but also stops trusting every key that is no longer in use at its address. It may have
@@ -148,12 +145,7 @@ pub fn replace_server_key(
 ) -> Result<(), Error> {
     let server = server.with_default_port();
     let others = other_servers(session, &server)?;
-    let mut trust = TrustStore::load(&session.layout)?;
-    if is_pinned(session, &server, options, &trust)? {
-        return Ok(());
-    }
-    let verified = verify(session, &server, options, files)?;
-    trust.add(verified.clone());
+    let Some(mut trust) = add_server(session, &server, options, files)? else { return Ok(()) };
     let mut notices = Vec::new();
     if let TrustStore::Keys(pins) = &mut trust {
         pins.retain(|pin| {
@@ -173,7 +165,7 @@ pub fn replace_server_key(
             is_in_use
         });
     }
-    save_trust(session, &server, &trust, verified, changed)?;
+    save_trust(session, &server, &trust, changed)?;
     for notice in notices {
         session.output.info(notice);
     }
@@ -194,17 +186,23 @@ fn other_servers(session: &Session, server: &Address) -> Result<Vec<Address>, Er
     Ok(if same.is_empty() { Vec::new() } else { others })
 }
 
-/// Whether the server is pinned for everybody that this command acts for, and the command line does not ask to verify it.
-fn is_pinned(
+/// Returns the stored pins or CAs with this server added. `None` if it is pinned for everybody that this command acts
+/// for, and the command line does not ask to verify it.
+fn add_server(
     session: &Session,
     server: &Address,
     options: &VerificationOptions,
-    pins: &TrustStore,
-) -> Result<bool, Error> {
-    if options.is_given() || trusted_as(server, pins.clone())?.is_none() {
-        return Ok(false);
+    files: CallerFiles,
+) -> Result<Option<TrustStore>, Error> {
+    let mut trust = TrustStore::load(&session.layout)?;
+    if !options.is_given()
+        && trusted_as(server, trust.clone())?.is_some()
+        && (session.user.is_some() || trusted_as(server, session.personal_trust()?)?.is_some())
+    {
+        return Ok(None);
     }
-    Ok(session.user.is_some() || trusted_as(server, session.personal_trust()?)?.is_some())
+    trust.add(verify(session, server, options, files)?);
+    Ok(Some(trust))
 }
 
 /// Verifies a server, and returns a trust store with nothing else. Later connections of this command use only that.
@@ -245,12 +243,12 @@ pub fn verify(
     Ok(session.verified_server.get_or_init(|| verified).clone())
 }
 
-/// Saves the trust store, and adds `verified` to root's. If it has changed, first withdraws what relied on the previous keys.
+/// Saves the trust store, and adds the verified server to root's. If the store has changed, first withdraws what relied
+/// on the previous keys.
 fn save_trust(
     session: &Session,
     server: &Address,
     trust: &TrustStore,
-    verified: TrustStore,
     changed: &mut ChangeFlag,
 ) -> Result<(), Error> {
     let is_changed = *trust != TrustStore::load(&session.layout)?;
@@ -270,13 +268,14 @@ fn save_trust(
     trust.save(&session.layout)?;
     changed.mark_if(is_changed);
     session.update_root_trust(|root| {
-        let is_known = verified.clone().limited_to(&root.servers) == verified;
-        changed.mark_if(!is_known || !root.allows_name(server));
-        // A key that has just been replaced may have listed false members.
+        let before = root.clone();
         if is_changed {
-            root.servers = root.servers.clone().limited_to(trust);
+            root.keep_only(trust);
         }
-        root.add(server, verified);
+        if let Some(verified) = session.verified_server.get() {
+            root.add(server, verified.clone());
+        }
+        changed.mark_if(*root != before);
     })
 }
 

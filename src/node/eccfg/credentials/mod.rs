@@ -146,8 +146,8 @@ fn print_aftermath(output: Output, impact: &RevocationImpact, options: Revocatio
     print_remaining_servers(output, impact);
     if !impact.exposed_nodes.is_empty() {
         output.info(
-            "If the credential was stolen, undo its commits, run `eccfg register --replace` on the \
-             nodes that got them, and then replace the secrets.",
+            "If the credential was stolen, undo its commits, run `eccfg nodes revoke NODE` for the \
+             nodes that got them, register those again, and then replace the secrets.",
         );
     } else if !impact.secrets.is_empty() {
         output.info("If the credential was stolen, replace the secrets that it could read.");

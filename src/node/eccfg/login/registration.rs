@@ -3,7 +3,6 @@
 use ecconfigd_agent::{NodeIdentity, configured_name};
 use ecconfigd_api::Done;
 use ecconfigd_base::message::Message;
-use ecconfigd_client as client;
 use ecconfigd_client::{Remote, TOKEN_VARIABLE, percent_encode};
 use ecconfigd_momentum::is_node_name;
 use hyper::Method;
@@ -70,7 +69,7 @@ impl Registration {
     /// Registers the key using this connection's credentials, and makes it the node's identity.
     ///
     /// # Errors
-    /// [`client::Error::Conflict`] if the name is already registered, or any other request error.
+    /// [`ecconfigd_client::Error::Conflict`] if the name is already registered, or any other request error.
     pub fn submit(&self, session: &Session, remote: &mut Remote) -> Result<(), Error> {
         let boot = session.cluster_boot()?;
         let subcluster = self.subcluster.clone().or(boot.map(|boot| boot.cluster_name));
@@ -78,14 +77,7 @@ impl Registration {
         let replaces = self.replaces.as_ref().map(|id| format!("replaces={}", percent_encode(id)));
         let query: Vec<String> = subcluster.into_iter().chain(replaces).collect();
         let path = format!("/nodes/{}/key?{}", percent_encode(&self.name), query.join("&"));
-        let response = remote.call::<Done>(Method::PUT, &path);
-        if let Err(client::Error::Conflict(_)) = &response
-            && self.replaces.as_deref() == Some(ANY_KEY)
-        {
-            // The only possible conflict is that the key itself was revoked, so have the next attempt create a new one.
-            NodeIdentity::discard(&session.layout);
-        }
-        response?;
+        remote.call::<Done>(Method::PUT, &path)?;
         Ok(NodeIdentity::confirm(&session.layout)?)
     }
 

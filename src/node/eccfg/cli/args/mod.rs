@@ -161,7 +161,8 @@ pub enum EccfgCommand {
     ///
     /// A registered node needs no stored password, and no other machine can impersonate it. Requires an
     /// administrator's password or a token. `eccfg bootstrap` registers the node too. Registering again replaces
-    /// the key and revokes the old one.
+    /// the key and revokes the old one. On a terminal, it asks before it takes the name or the subcluster from
+    /// cluster.boot.
     #[command(after_help = examples(&[
         "eccfg register --username admin",
         "eccfg register --node-name mta2 --token - < token.txt",

@@ -51,7 +51,6 @@ pub fn run(
     }
     ensure_not_active_member(&mut remote, &own_name(session)?, key)?;
     as_server_user(|| join(session, &mut remote, key))??;
-    session.update_root_trust(|root| root.add_member((key, None)))?;
     result.changed.mark();
     result.restart_required = true;
     Ok(())

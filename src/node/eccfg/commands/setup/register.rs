@@ -26,10 +26,24 @@ pub fn run(session: &mut Session, options: &RegisterOptions) -> Result<RegisterR
     }
 
     let token = token(options.token.as_deref())?;
+    // A pending key may be an intruder's. Only a token, which works once, needs to resume an attempt.
+    if token.is_none() || options.replace {
+        NodeIdentity::discard(&session.layout);
+    }
     let mut registration =
         Registration::prepare(session, options.node_name.as_deref(), options.replace)?;
+    registration.subcluster = session.options.subcluster.clone();
+    let name = &registration.name;
     if let Some(token) = token {
-        session.log_in_as(Credentials::for_token(&registration.name, token));
+        session.log_in_as(Credentials::for_token(name, token));
+    } else if options.node_name.is_none() || registration.subcluster.is_none() {
+        // The service user can edit both in cluster.boot, and the key reads the subcluster's secrets.
+        let boot = session.cluster_boot()?.map(|boot| boot.cluster_name);
+        let subcluster = registration.subcluster.clone().or(boot);
+        let place = subcluster.iter().map(|name| format!(" in subcluster {name}"));
+        let question = format!("Register this machine as {name}{}?", String::from_iter(place));
+        session.output.confirm_on_terminal(question)?;
+        registration.subcluster = subcluster;
     }
     let servers = session.servers(Some(&working_copy))?;
     // A name that is taken counts as success here, so that the connection is kept for replacing its key.

@@ -7,7 +7,7 @@ use ecconfigd_api::output::ChangeFlag;
 use ecconfigd_base::message::Message;
 use ecconfigd_client as client;
 use ecconfigd_client::Remote;
-use ecconfigd_client::trust::{KnownMembers, TrustStore};
+use ecconfigd_client::trust::{KnownMembers, RootTrust, TrustStore};
 use ecconfigd_momentum::{Address, RepoSource};
 use ecconfigd_worktree::{BOOT, WorkingCopy, WorkingCopyLock};
 
@@ -42,7 +42,10 @@ pub fn run(
     // If one of the former servers came back, it would serve another history.
     KnownMembers::default().save(&session.layout)?;
     verified.save(&session.layout)?;
-    session.update_root_trust(|root| root.replace(&server, verified))?;
+    session.update_root_trust(|root| {
+        *root = RootTrust::empty();
+        root.add(&server, verified);
+    })?;
     working_copy.set_server(&lock, &format!("https://{server}"))?;
     if session.cluster_boot()?.is_some_and(|boot| boot.repo != [RepoSource::Auto]) {
         let file = session.layout.cluster_boot();
