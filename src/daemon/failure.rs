@@ -220,8 +220,7 @@ impl Failure {
 fn advice(error: &io::Error) -> Option<&'static str> {
     match error.kind() {
         ErrorKind::PermissionDenied => Some(
-            "as root, make the service user (normally ecuser) the owner of the file and its \
-             directory",
+            "as root, make the `User` of ecconfigd.service the owner of the file and its directory",
         ),
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Some("free some disk space"),
         ErrorKind::ReadOnlyFilesystem => {

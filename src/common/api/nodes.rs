@@ -68,10 +68,13 @@ impl NodeState {
         matches!(self, Self::Failed | Self::Unhealthy)
     }
 
-    /// Explains the state, if the mail server is the reason for it. See [`NodeStatus::running`].
-    pub fn mail_server_problem(self, is_running: bool) -> Option<&'static str> {
+    /// What is wrong with the mail server of a node in this state. See [`NodeStatus::running`].
+    pub fn mail_server_problem(self, health: NodeHealth, is_running: bool) -> Option<&'static str> {
         match self {
             Self::Unhealthy => Some("the mail server failed its last health check"),
+            Self::Failed if health == NodeHealth::Unhealthy => {
+                Some("the mail server is not healthy")
+            }
             Self::Pending if !is_running => Some("the mail server has not confirmed the files yet"),
             _ => None,
         }

@@ -173,13 +173,13 @@ impl<'a> FleetRow<'a> {
 
     /// An explanation of the state, or an empty string.
     pub fn reason(&self) -> &str {
-        let NodeReport { edited, differs, restart, .. } = &self.received.report;
+        let NodeReport { agent, edited, differs, restart, .. } = &self.received.report;
         let reason = match self.state() {
             NodeState::Failed => self.verdict.failure.as_deref(),
             NodeState::Conflict => Some("several machines use this name"),
             NodeState::Drift => edited.as_deref().or(differs.as_deref()),
             NodeState::Restart => restart.as_deref(),
-            state => state.mail_server_problem(self.verdict.is_running),
+            state => state.mail_server_problem(agent.health, self.verdict.is_running),
         };
         reason.unwrap_or_default()
     }

@@ -146,6 +146,7 @@ impl<'a> MailServer<'a> {
 
     fn run_restart(&self, line: &str) -> Result<(), Box<NodeFailure>> {
         self.context.emit(AgentEvent::Restarting);
+        console::forget_reload(self.context);
         let result = ShellCommand::new(self.context, RESTART_VARIABLE, line).run(has_succeeded);
         result.map(drop).map_err(|failure| failure.at_stage(FailureStage::Reload))
     }

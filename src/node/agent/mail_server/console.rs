@@ -122,6 +122,13 @@ pub fn is_known_to_confirm(context: Context<'_>) -> bool {
         == Some(read_record(context, VERSION_FILE).unwrap_or_default())
 }
 
+/// Discards the answer to the last reload, which says nothing about a mail server that was started since.
+pub fn forget_reload(context: Context<'_>) {
+    if let Some(path) = record_path(context, RELOAD_FILE) {
+        let _ = fs::remove_file(path);
+    }
+}
+
 /// The answer that [`record_reload`] has stored.
 pub fn last_reload_answer(context: Context<'_>) -> Option<String> {
     read_record(context, RELOAD_FILE)

@@ -58,10 +58,9 @@ fn node_problem(session: &Session, working_copy: &WorkingCopy) -> Result<Option<
     let details = format!("for details, run `eccfg nodes {name}`");
     if row.state.is_failure() {
         let message = Message::new(format!("this node's status is {}", row.state.word()));
-        let error = row.error.as_deref().or(row.state.mail_server_problem(row.running));
-        return Ok(Some(
-            message.quote(error.map(|error| sanitize(error.as_bytes()))).hint(details),
-        ));
+        let problem = row.state.mail_server_problem(row.health, row.running);
+        let lines = row.error.as_deref().into_iter().chain(problem);
+        return Ok(Some(message.quote(lines.map(|line| sanitize(line.as_bytes()))).hint(details)));
     }
     if let Some(hold) = &row.hold {
         let message =

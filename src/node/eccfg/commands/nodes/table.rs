@@ -91,7 +91,7 @@ fn problems(node: &NodeStatus, width: usize) -> Vec<String> {
         }
     }
     let others = [
-        node.state.mail_server_problem(node.running).map(str::to_owned),
+        node.state.mail_server_problem(node.health, node.running).map(str::to_owned),
         node.uncommitted.as_ref().map(|paths| format!("uncommitted changes: {paths}")),
         node.drift.as_ref().map(|options| format!("changed running options: {options}")),
         node.restart.as_ref().map(|changes| format!("restart needed: {changes}")),

@@ -64,6 +64,14 @@ fn table(rows: &[NodeStatus]) -> Vec<String> {
 }
 
 #[test]
+fn failed_node_is_told_from_one_whose_mail_server_is_down() {
+    let down = NodeStatus { health: NodeHealth::Unhealthy, ..failed_node("mta2") };
+    let mut lines = table(&[failed_node("mta1"), down]);
+    lines.retain(|line| line.contains("not healthy"));
+    assert_eq!(lines, ["mta2: the mail server is not healthy"]);
+}
+
+#[test]
 fn table_has_one_row_per_node_then_problems_then_totals() {
     let edited = NodeStatus {
         state: NodeState::Drift,
