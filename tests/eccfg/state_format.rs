@@ -1,4 +1,4 @@
-//! A node whose state is in another format is set up again, and keeps its local edits.
+//! A node whose state is in another format can be reset, and keeps its local edits.
 
 use std::fs;
 
@@ -10,7 +10,7 @@ const STATE: &str = ".eccfg/conf/state.json";
 /// A node with a changed and a new file, whose state has this format.
 fn node_with_edits(server: &Server, format: u32) -> Machine {
     server.git().clone_of("default").push_file("a.conf", "# one\n\n\n\n# two\n");
-    // No rollout waits for this node, so each change is stable, and the bootstrap gets it.
+    // No rollout waits for this node, so each change is stable.
     let machine = Machine::new(server);
     machine.write_etc("cluster.boot", "cluster_name=default\nnode_name=mta1\nautoupdate=false\n");
     machine.bootstrap("");
@@ -21,7 +21,7 @@ fn node_with_edits(server: &Server, format: u32) -> Machine {
 }
 
 #[test]
-fn hint_sets_the_node_up_again_with_its_local_edits() {
+fn hint_resets_the_state_and_keeps_the_local_edits() {
     for (format, expected) in [(1, "an older format"), (99, "a newer format")] {
         let server = Server::start();
         let machine = node_with_edits(&server, format);
@@ -30,38 +30,16 @@ fn hint_sets_the_node_up_again_with_its_local_edits() {
         for command in ["pull", "status", "commit -m Edit"] {
             let printed = machine.fails(1, command);
             assert!(printed.contains(expected), "{command}: {printed}");
-            assert!(printed.contains("run `eccfg bootstrap`"), "{command}: {printed}");
+            assert!(
+                printed.contains(&format!("`rm {}`", machine.etc(STATE).display())),
+                "{printed}"
+            );
         }
         assert_eq!(fs::read(machine.etc(STATE)).unwrap(), state);
 
-        machine.ok("bootstrap");
+        fs::remove_file(machine.etc(STATE)).unwrap();
+        machine.ok("pull");
         assert_eq!(machine.read("a.conf"), "# mine\n\n\n\n# theirs\n");
         assert_eq!(machine.ok("status"), "M    a.conf\n?    new.conf\n");
-        machine.ok("pull");
-        assert_eq!(machine.reloads(), 1);
     }
-}
-
-#[test]
-fn local_edits_survive_a_new_server_with_another_history() {
-    let mut machine = node_with_edits(&Server::start(), 1);
-    let server = Server::start();
-    server.git().clone_of("default").push_file("a.conf", "# one\n\n\n\n# theirs\n");
-    let other = Machine::new(&server);
-    machine.server = other.server;
-    machine.fingerprint = other.fingerprint;
-    machine.password = other.password;
-    machine.bootstrap("");
-    assert_eq!(machine.read("a.conf"), "# mine\n\n\n\n# theirs\n");
-    machine.ok("commit -m Edit a.conf");
-    assert_eq!(server.revision("default"), 3);
-}
-
-#[test]
-fn conflicting_edit_is_left_alone() {
-    let server = Server::start();
-    let machine = node_with_edits(&server, 1);
-    server.git().clone_of("default").push_file("a.conf", "# theirs\n\n\n\n# two\n");
-    assert!(machine.fails(1, "bootstrap").contains("conflict"));
-    assert_eq!(machine.read("a.conf"), "# mine\n\n\n\n# two\n");
 }

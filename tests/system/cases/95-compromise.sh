@@ -175,7 +175,8 @@ check "review the changes" at cm1 block 10 "$new_secret" "$new_secret"
 last_output_has 'of the intruder' >"$WORK/log" || true
 check "the log shows the intruder's commit" test -s "$WORK/log"
 at cm1 in_host cat /opt/msys/ecelerity/etc/.eccfg/key >"$stolen/node.key"
-check "replace the node's key" at cm1 block 11 "$new_secret"
+sed -i 's/mta1/cm1/' "$blocks/11"
+check "replace the node's key" at cm1 block 11 "$new_secret" "$new_secret"
 check_code 1 "the node's key has changed" [ "$(cat "$stolen/node.key")" = "$(at cm1 in_host cat /opt/msys/ecelerity/etc/.eccfg/key)" ]
 check "cm1's node pulls with the new key" at cm1 pulls
 touch "$WORK/clients-end"

@@ -109,23 +109,19 @@ impl AgentState {
         }
     }
 
-    /// The format of the record, if it is intact and this version cannot read it.
-    pub fn other_format(directory: &Path) -> Option<u32> {
-        other_format_in(&fs::read(directory.join(FILE)).ok()?)
-    }
-
-    /// Fails if the node has to be set up again, because its state is in another format.
+    /// Fails if the record is intact, but in a format that this version cannot read.
     pub fn ensure_known_format(paths: &WorkingCopyPaths) -> Result<(), Error> {
-        let Some(format) = Self::other_format(&paths.state) else { return Ok(()) };
+        let file = paths.state.join(FILE);
+        let text = fs::read(&file).unwrap_or_default();
+        let Some(format) = other_format_in(&text) else { return Ok(()) };
         let age = if format < FORMAT { "an older" } else { "a newer" };
         let tree = paths.tree.display();
-        let option = if paths.is_explicit { format!(" --wc {tree}") } else { String::new() };
         Err(Error::refused(
             Message::new(format!(
                 "the state of {tree} is in {age} format, which this version cannot read"
             ))
             .note("nothing was changed"),
-            [&format!("to set it up again and keep local edits, run `eccfg bootstrap{option}`")],
+            [&format!("to reset it, which keeps the files, run `rm {}`", file.display())],
         ))
     }
 
@@ -309,7 +305,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         for text in ["", "{}", "\0\0", &GOLDEN[..GOLDEN.len() / 2]] {
             fs::write(dir.path().join(FILE), text).unwrap();
-            assert_eq!(AgentState::other_format(dir.path()), None, "{text}");
+            assert_eq!(other_format_in(text.as_bytes()), None, "{text}");
             let record = AgentState::load(dir.path());
             assert!(record.memory.is_none(), "{text}");
             AgentState::update(dir.path(), |_| {}).unwrap();

@@ -1,12 +1,11 @@
-//! `eccfg bootstrap`: checks out the configuration for the first time, or sets up a node again whose state is in
-//! another format.
+//! `eccfg bootstrap`: checks out the configuration for the first time.
 
 use ecconfigd_agent::doctor::shared_server_user;
 use ecconfigd_agent::{
-    AgentState, NodeIdentity, TreeCheck, commits_of, fetch_commit, first_contact, head_release,
+    AgentState, NodeIdentity, TreeCheck, commits_of, fetch_upstream, first_contact, head_release,
     is_node_working_copy, known_name, lock, secrets, send_report,
 };
-use ecconfigd_api::output::{BootstrapResult, BootstrappedNode, FilesResult};
+use ecconfigd_api::output::{BootstrapResult, BootstrappedNode};
 use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::print::printable_truncated_list;
 use ecconfigd_client as client;
@@ -38,18 +37,10 @@ pub fn run(
 ) -> Result<(), Error> {
     let paths = session.paths()?;
     let boot = session.cluster_boot()?;
-    let outdated = outdated_working_copy(&paths)?;
-    let subcluster = match &outdated {
-        Some(outdated) => kept_subcluster(outdated, options)?,
-        None => subcluster(options, boot.as_ref()),
-    };
-    let server = match (&options.server, &outdated) {
-        (None, Some(outdated)) => outdated.origin()?,
-        (server, _) => server.as_deref().unwrap_or("localhost").parse()?,
-    };
+    let subcluster = subcluster(options, boot.as_ref());
+    let server = options.server.as_deref().unwrap_or("localhost").parse()?;
 
     if options.if_missing
-        && outdated.is_none()
         && let Some(existing) = WorkingCopy::open(&paths)?
     {
         ensure_is_as_requested(session, &existing, options, &subcluster, &server)?;
@@ -92,21 +83,12 @@ fn set_up_node(
     let origin = format!("https://{}", enrollment.remote.address());
     // Another eccfg may have bootstrapped while this one waited for the lock.
     ensure_no_working_copy(paths)?;
-    // Only the checked-out commits tell local edits from files that have changed on the server.
-    let outdated = outdated_working_copy(paths)?;
-    let is_first = outdated.is_none();
-    let mut working_copy = match outdated {
-        Some(outdated) => outdated,
-        None => WorkingCopy::create(&lock, paths, subcluster, &origin)?,
-    };
+    let mut working_copy = WorkingCopy::create(&lock, paths, subcluster, &origin)?;
     lock::recover(session.agent(), &lock, &mut working_copy)?;
 
     let node_name = options.enrollment.node_name.as_deref();
     let plan = plan_first_checkout(session, &mut enrollment.remote, &working_copy, node_name)
         .map_err(|error| explain_unknown_subcluster(error, &mut enrollment.remote, subcluster))?;
-    if !is_first {
-        ensure_no_conflicts(session, &working_copy, &plan, &mut result.local)?;
-    }
     // Write cluster.boot before the working copy exists, so that an interrupted bootstrap can simply be rerun.
     if !options.singlenode {
         write_cluster_boot(session, subcluster, node_name)?;
@@ -114,7 +96,7 @@ fn set_up_node(
     enrollment.store_password()?;
     let plan = with_secrets(session, &mut enrollment, &lock, &working_copy, plan)?;
 
-    let found = if is_first && plan.has_local_files() {
+    let found = if plan.has_local_files() {
         let found = working_copy.adopt_files(&lock, plan)?;
         changes::print_checkout(session.output, &paths.tree, &found.added, &mut result.local);
         Some(found)
@@ -124,9 +106,6 @@ fn set_up_node(
         None
     };
     result.local.changed.mark();
-    if !is_first {
-        working_copy.set_server(&lock, &origin)?;
-    }
 
     AgentState::reset(&paths.state)?;
     check_files(session, &working_copy);
@@ -273,31 +252,6 @@ fn check_files(session: &Session, working_copy: &WorkingCopy) {
     session.output.warn(warning);
 }
 
-/// The working copy at `paths`, if eccfg's own state is in another format. Its repositories are plain git.
-fn outdated_working_copy(paths: &WorkingCopyPaths) -> Result<Option<WorkingCopy>, Error> {
-    if AgentState::other_format(&paths.state).is_none() {
-        return Ok(None);
-    }
-    Ok(WorkingCopy::open(paths)?)
-}
-
-/// The subcluster of a working copy that is set up again. Its local edits belong to that one.
-fn kept_subcluster(outdated: &WorkingCopy, options: &BootstrapOptions) -> Result<String, Error> {
-    let own = &outdated.own_checkout().subcluster;
-    match &options.clustername {
-        Some(requested) if requested != own => Err(Error::refused(
-            Message::new(format!(
-                "the working copy in {} is for subcluster {own}, not {requested}",
-                outdated.paths.tree.display()
-            ))
-            .note("nothing was changed"),
-            ["to set it up again, omit `--clustername`"],
-        )),
-        _ => Ok(own.clone()),
-    }
-}
-
-/// Fails if there is a working copy, except one whose state is in another format, which is set up again.
 fn ensure_no_working_copy(paths: &WorkingCopyPaths) -> Result<(), Error> {
     match WorkingCopy::open(paths)? {
         None if paths.tree.join(SVN).exists() => Err(Error::refused(
@@ -305,7 +259,6 @@ fn ensure_no_working_copy(paths: &WorkingCopyPaths) -> Result<(), Error> {
             ["to convert it and keep its local changes, run `eccfg takeover`"],
         )),
         None => Ok(()),
-        Some(_) if AgentState::other_format(&paths.state).is_some() => Ok(()),
         Some(_) => Err(Error::refused(
             format!("a working copy already exists in {}", paths.tree.display()),
             [
@@ -340,30 +293,6 @@ fn plan_first_checkout(
     };
     let release = head_release(working_copy, remote.address(), &heads)?;
     let commits = commits_of(working_copy, release.id());
-    // A server that was set up again too may have an unrelated history.
-    for (checkout, &commit) in working_copy.checkouts.iter().zip(&commits) {
-        fetch_commit(session.agent(), remote, checkout, commit)?;
-        checkout.set_upstream(commit)?;
-    }
+    fetch_upstream(session.agent(), remote, working_copy, &commits)?;
     Ok(working_copy.plan(&commits, MergeStrategy::Abort)?)
-}
-
-/// The edits of a working copy that is set up again belong to its old revision, so they have to merge.
-fn ensure_no_conflicts(
-    session: &Session,
-    working_copy: &WorkingCopy,
-    plan: &UpdatePlan,
-    result: &mut FilesResult,
-) -> Result<(), Error> {
-    if plan.conflicts.is_empty() {
-        return Ok(());
-    }
-    changes::print_conflicts(session.output, &plan.conflicts, result);
-    Err(Error::refused(
-        format!(
-            "local edits in {} conflict with the server's files",
-            working_copy.paths.tree.display()
-        ),
-        ["save a copy of the files marked C, run `eccfg revert FILE` on each, and try again"],
-    ))
 }
