@@ -39,7 +39,7 @@ fn debug_logs_each_step_with_its_duration() {
     let machine = Machine::of(&server);
     server.git().clone_of("default").push_file("new.conf", "new\n");
     let printed = machine.warns("pull --debug");
-    for step in ["connect", "poll", "fetch", "scan", "merge", "build", "swap", "reload"] {
+    for step in ["connect", "poll", "fetch", "scan", "merge", "build", "swap", "ECCFG_RELOAD"] {
         assert!(printed.contains(step), "{step}: {printed}");
     }
     assert!(printed.lines().all(|line| line.contains("ms") || line.contains("s ")), "{printed}");
