@@ -36,15 +36,10 @@ impl NodeIdentity {
         read(&key_file(layout))
     }
 
-    /// Creates a pending identity, which takes effect when it is [confirmed](Self::confirm). Reuses the pending
-    /// identity of an interrupted attempt, because a server may already know that key.
+    /// Creates a pending identity, which takes effect when it is [confirmed](Self::confirm). That of an interrupted
+    /// attempt is never reused, because an intruder may have left it.
     pub fn prepare(layout: &Layout, name: &str) -> Result<Self, Error> {
         let path = next_key_file(layout);
-        if let Ok(Some(prepared)) = read(&path)
-            && prepared.name == name
-        {
-            return Ok(prepared);
-        }
         let key = NodePrivateKey::generate().map_err(|error| io::Error::other(error.to_string()));
         let key = key.map_err(Error::file(&path))?;
         let text = format!("{NAME}{name}\n{}", key.pem());
@@ -61,11 +56,6 @@ impl NodeIdentity {
             Remote::connect(std::slice::from_ref(server), context.host.tls(&credentials)?)?;
         remote.log_in(&credentials);
         Ok(remote)
-    }
-
-    /// Deletes the pending identity, ignoring errors.
-    pub fn discard(layout: &Layout) {
-        let _ = fs::remove_file(next_key_file(layout));
     }
 
     /// Replaces the current identity with the pending one.

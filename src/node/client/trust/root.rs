@@ -25,7 +25,7 @@ const OWN_KEY: &str = "# own key:";
 /// The content of [`Layout::root_trust`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RootTrust {
-    /// What root has verified. A key leaves it once it is in a member list, so that a later list can remove it.
+    /// What root has verified. A member list replaces the keys, so that a later one can remove any of them.
     verified: TrustStore,
     /// The addresses that root has named, which count only with CAs.
     addresses: Vec<Address>,
@@ -101,6 +101,11 @@ impl RootTrust {
         }
     }
 
+    /// Adds the key of this host's server, which root has admitted to the cluster.
+    pub fn add_own_key(&mut self, key: KeyId) {
+        self.verified = self.verified.clone().with_keys([(key, None)]);
+    }
+
     /// Drops the keys that are not among these pins. One that has just been replaced may have listed false members.
     pub fn keep_only(&mut self, pins: &TrustStore) {
         self.verified = self.servers().limited_to(pins);
@@ -118,15 +123,16 @@ impl RootTrust {
         let is_related = self.members.is_empty()
             || has(&self.members, sender.key)
             || listed_members(list).any(|(key, _)| has(&self.members, key));
-        if !is_trusted || !is_related {
+        // A standalone server lists nobody, and says nothing about other standalone servers.
+        if !is_trusted || !is_related || (list.is_empty() && self.members.is_empty()) {
             return;
         }
         if let TrustStore::Keys(pins) = &mut self.verified {
-            pins.retain(|pin| !has(list, pin.key));
+            *pins = Vec::from_iter((!has(list, sender.key)).then(|| sender.clone()));
         }
-        // A standalone server lists nobody.
-        if !has(list, sender.key) {
-            self.verified = self.verified.clone().with_keys([(sender.key, None)]);
+        // It is not known which of the addresses was that of a removed member.
+        if listed_members(&self.members).any(|(key, _)| !has(list, key)) {
+            self.addresses.retain(|address| address.with_default_port() == sender.address);
         }
         self.members = list.to_owned();
     }
@@ -214,12 +220,11 @@ mod tests {
         let mut root = trusting(&[1, 8]);
         for (sender, listed, expected) in [
             (2, &[1, 2][..], &[1, 8][..]),
-            (1, &[1, 2, 3], &[1, 2, 3, 8]),
-            (8, &[], &[1, 2, 3, 8]),
-            (8, &[8, 9], &[1, 2, 3, 8]),
-            (2, &[2, 3], &[2, 3, 8]),
-            (1, &[1, 2, 3], &[2, 3, 8]),
-            (3, &[], &[3, 8]),
+            (8, &[], &[1, 8]),
+            (1, &[1, 2, 3], &[1, 2, 3]),
+            (2, &[2, 3], &[2, 3]),
+            (1, &[1, 2, 3], &[2, 3]),
+            (3, &[], &[3]),
         ] {
             root.learn(&server(sender), true, &list(listed));
             assert_eq!(trusted(&root), expected, "{sender} lists {listed:?}");
@@ -237,6 +242,8 @@ mod tests {
             root.learn(&server(sender), is_verified, &list(&[1, 3]));
             assert_eq!(trusted(&root), expected, "{sender}");
         }
+        root.learn(&server(3), true, &list(&[3, 4]));
+        assert_eq!(trusted(&root), [3, 4]);
     }
 
     #[test]

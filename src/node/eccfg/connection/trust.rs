@@ -195,10 +195,15 @@ fn add_server(
     files: CallerFiles,
 ) -> Result<Option<TrustStore>, Error> {
     let mut trust = TrustStore::load(&session.layout)?;
-    if !options.is_given()
-        && trusted_as(server, trust.clone())?.is_some()
-        && (session.user.is_some() || trusted_as(server, session.personal_trust()?)?.is_some())
-    {
+    let mut is_pinned = !options.is_given() && trusted_as(server, trust.clone())?.is_some();
+    if is_pinned && session.user.is_none() {
+        // An empty list accepts the local certificate at any address, and the service user can have pinned that.
+        let root = RootTrust::load(&session.layout)?;
+        is_pinned = root != RootTrust::empty()
+            && root.allows(server)
+            && trusted_as(server, session.personal_trust()?)?.is_some();
+    }
+    if is_pinned {
         return Ok(None);
     }
     trust.add(verify(session, server, options, files)?);

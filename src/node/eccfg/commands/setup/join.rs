@@ -51,6 +51,7 @@ pub fn run(
     }
     ensure_not_active_member(&mut remote, &own_name(session)?, key)?;
     as_server_user(|| join(session, &mut remote, key))??;
+    session.update_root_trust(|root| root.add_own_key(key))?;
     result.changed.mark();
     result.restart_required = true;
     Ok(())

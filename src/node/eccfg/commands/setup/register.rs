@@ -26,10 +26,6 @@ pub fn run(session: &mut Session, options: &RegisterOptions) -> Result<RegisterR
     }
 
     let token = token(options.token.as_deref())?;
-    // A pending key may be an intruder's. Only a token, which works once, needs to resume an attempt.
-    if token.is_none() || options.replace {
-        NodeIdentity::discard(&session.layout);
-    }
     let mut registration =
         Registration::prepare(session, options.node_name.as_deref(), options.replace)?;
     registration.subcluster = session.options.subcluster.clone();

@@ -96,8 +96,14 @@ fn convert(
 ) -> Result<(), Error> {
     let [root, _] = read_subversion(paths)?;
     let (old_server, subcluster) = root.origin(&options.live_dir)?;
-    let server = options.server.as_deref().or(old_server).unwrap_or("localhost");
-    let server: Address = server.parse()?;
+    let server: Address =
+        options.server.as_deref().or(old_server).unwrap_or("localhost").parse()?;
+    // The service user can edit Subversion's URL, and a local server is trusted without a question.
+    let is_chosen = options.server.is_some() || options.enrollment.verification.is_given();
+    if server.is_loopback() && !is_chosen && !session.layout.takeover().exists() {
+        let hint = "to name the configuration server, run `eccfg takeover HOST`";
+        return Err(Error::usage("`ecconfigd takeover` has not run on this host", [hint]));
+    }
     let chosen = session.cluster_boot()?.is_none().then_some(&*subcluster);
     trust_server(session, &server, &options.enrollment.verification, files, &mut result.changed)?;
     let registration = prepare_registration(session, &session.paths()?, &options.enrollment)?;
