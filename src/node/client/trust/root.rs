@@ -127,9 +127,8 @@ impl RootTrust {
         if !is_trusted || !is_related || (list.is_empty() && self.members.is_empty()) {
             return;
         }
-        if let TrustStore::Keys(pins) = &mut self.verified {
-            *pins = Vec::from_iter((!has(list, sender.key)).then(|| sender.clone()));
-        }
+        let unlisted = (!has(list, sender.key)).then_some((sender.key, None));
+        self.verified = self.verified.clone().limited_to(&TrustStore::empty()).with_keys(unlisted);
         // It is not known which of the addresses was that of a removed member.
         if listed_members(&self.members).any(|(key, _)| !has(list, key)) {
             self.addresses.retain(|address| address.with_default_port() == sender.address);
@@ -265,7 +264,11 @@ mod tests {
         let file = RootTrust::open(&layout, true).unwrap();
         let own_key = Some(server(1).key);
         let longer = RootTrust { members: list(&[4, 5]), own_key, ..trusting(&[1, 2]) };
-        for root in [longer, trusting(&[3])] {
+        // The local server's list has no address, and lacks that server until it has finished joining.
+        let mut joining = trusting(&[3]);
+        let address = Address { host: String::new(), port: None };
+        joining.learn(&PinnedKey { address, ..server(3) }, false, &list(&[4]));
+        for root in [longer, joining, trusting(&[3])] {
             root.save(&layout, &file).unwrap();
             assert_eq!(RootTrust::load(&layout).unwrap(), root);
         }

@@ -16,7 +16,7 @@ use git2::Oid;
 use super::cluster_boot_file;
 use super::enrollment::{Enrollment, prepare_registration};
 use crate::Error;
-use crate::cli::args::NodeTakeoverOptions;
+use crate::cli::args::{NodeTakeoverOptions, VerificationOptions};
 use crate::cli::caller_files::CallerFiles;
 use crate::connection::trust::trust_server;
 use crate::history::History;
@@ -98,11 +98,13 @@ fn convert(
     let (old_server, subcluster) = root.origin(&options.live_dir)?;
     let server: Address =
         options.server.as_deref().or(old_server).unwrap_or("localhost").parse()?;
-    // The service user can edit Subversion's URL, and a local server is trusted without a question.
-    let is_chosen = options.server.is_some() || options.enrollment.verification.is_given();
-    if server.is_loopback() && !is_chosen && !session.layout.takeover().exists() {
+    // The service user can edit Subversion's URL, and may have the local server's key, or one that the CA has signed.
+    let VerificationOptions { fingerprint, ca_file } = &options.enrollment.verification;
+    let is_unknown_local = server.is_loopback() && !session.layout.takeover().exists();
+    if options.server.is_none() && fingerprint.is_none() && (is_unknown_local || ca_file.is_some())
+    {
         let hint = "to name the configuration server, run `eccfg takeover HOST`";
-        return Err(Error::usage("`ecconfigd takeover` has not run on this host", [hint]));
+        return Err(Error::usage("cannot verify the server in Subversion's URL", [hint]));
     }
     let chosen = session.cluster_boot()?.is_none().then_some(&*subcluster);
     trust_server(session, &server, &options.enrollment.verification, files, &mut result.changed)?;
