@@ -114,14 +114,11 @@ impl AgentState {
         let file = paths.state.join(FILE);
         let text = fs::read(&file).unwrap_or_default();
         let Some(format) = other_format_in(&text) else { return Ok(()) };
-        let age = if format < FORMAT { "an older" } else { "a newer" };
-        let tree = paths.tree.display();
+        let file = file.display();
         Err(Error::refused(
-            Message::new(format!(
-                "the state of {tree} is in {age} format, which this version cannot read"
-            ))
-            .note("nothing was changed"),
-            [&format!("to reset it, which keeps the files, run `rm {}`", file.display())],
+            Message::new(format!("{file} is in format {format}, which this version cannot read"))
+                .note("nothing was changed"),
+            [&format!("to reset it, which keeps the files, run `rm {file}`")],
         ))
     }
 
