@@ -65,8 +65,8 @@ MUTATIONS = {
     "stop-is-local": Mutation(
         search("two_subclusters"),
         "rollout/stops.rs",
-        "stops.filter(is_shared)",
-        "stops.filter(is_shared).take(0)",
+        "stops.filter(|stop| is_shared(stop))",
+        "stops.filter(|stop| is_shared(stop)).take(0)",
     ),
     # One urgent change makes all waiting changes urgent.
     "now-takes-others-along": Mutation(

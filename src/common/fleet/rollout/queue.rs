@@ -32,7 +32,10 @@ pub(super) fn follow_commits(draft: &mut SubclusterDraft<'_>) -> bool {
     for undo in arrived.iter().filter(|change| !change.options.reverts.is_empty()) {
         apply_undo(draft, undo);
     }
-    arrived.iter().any(|change| change.options.retry)
+    // A fix in `global` says nothing about a stop of this subcluster's own changes.
+    let is_shared = draft.state.stops.iter().all(stops::is_shared);
+    let mut retries = arrived.iter().filter(|change| change.options.retry);
+    retries.any(|change| is_shared || change.part(draft.name).is_some())
 }
 
 /// Withdraws the revisions between the undone changes and their undo, and has the nodes forget their failures.

@@ -122,12 +122,15 @@ fn add(draft: &mut SubclusterDraft<'_>, stop: Stop) {
     draft.state.stops.push(stop);
 }
 
+/// Whether the stop has a change to `global`. Only such a change can be pending in several subclusters.
+pub(super) fn is_shared(stop: &Stop) -> bool {
+    stop.changes.iter().any(|change| change.global.is_some())
+}
+
 /// Copies each stop to the subclusters in which its changes are pending, and ends it where they no longer are.
 pub(super) fn update(draft: &mut Draft<'_>) {
-    // Only a change to `global` can be pending in several subclusters.
-    let is_shared = |stop: &&Stop| stop.changes.iter().any(|change| change.global.is_some());
     let stops = draft.states.values().flat_map(|state| &state.stops);
-    let shared: Vec<Stop> = stops.filter(is_shared).cloned().collect();
+    let shared: Vec<Stop> = stops.filter(|stop| is_shared(stop)).cloned().collect();
     draft.for_each(|mut subcluster| {
         let pending = subcluster.pending(subcluster.state.newest);
         release(subcluster.state, |change| !change.is_among(&pending));
@@ -182,9 +185,7 @@ pub fn retried_subclusters(states: &RolloutStates, name: &str) -> Vec<String> {
     let retried = states.get(name).map(stopped_ids).unwrap_or_default();
     let others = states.iter().filter(|(other, _)| *other != name);
     let affected = others.filter(|(_, state)| !stopped_ids(state).is_disjoint(&retried));
-    let mut stopped =
-        states.get(name).into_iter().flat_map(|state| &state.stops).flat_map(|stop| &stop.changes);
-    let has_global = stopped.any(|change| change.global.is_some());
+    let has_global = states.get(name).is_some_and(|state| state.stops.iter().any(is_shared));
     affected.map(|(other, _)| other.clone()).chain(has_global.then(|| GLOBAL.to_owned())).collect()
 }
 

@@ -127,6 +127,17 @@ fn stop_of_a_change_to_global_applies_wherever_it_is_pending() {
 }
 
 #[test]
+fn retry_with_a_commit_to_global_ends_only_the_stop_of_such_a_change() {
+    for (name, stays_stopped) in [("west", true), ("global", false)] {
+        let mut site = Site::new(WAVES, 2);
+        site.commit(name, "a", "");
+        site.run("abort");
+        site.commit("global", "b", "retry");
+        assert_eq!(site.assignment("w0").is_stopped(), stays_stopped, "{name}");
+    }
+}
+
+#[test]
 fn assignment_withdraws_stopped_and_undone_releases() {
     for (script, withdrawn) in [
         ("commit a, commit b", vec![]),
