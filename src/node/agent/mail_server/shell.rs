@@ -28,10 +28,8 @@ use crate::{Context, Error};
 /// A command that runs longer is killed, along with its process group.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Absolute, because searching the child's `PATH` would require forking this whole process.
+/// Absolute, so that the child's `PATH` cannot choose it.
 const SHELL: &str = "/bin/sh";
-/// Detaches a command from the terminal. Otherwise a command configured by the service user could inject input into
-/// root's terminal when root runs eccfg.
 
 /// The command in `variable`, or else the one that sends `request` to the mail server's console. `None` if the
 /// variable is empty and the console is not installed.
