@@ -168,7 +168,7 @@ impl State {
     }
 
     /// Ends the tokens and admissions whose chain is broken, so that they use up no budget, and no promotion revives them.
-    /// For the same reason, an API token loses for good the rights that its chain has lost.
+    /// For the same reason, an API token permanently loses the rights that its chain has lost.
     pub(crate) fn remove_orphans(&mut self) {
         let before = self.clone();
         let is_intact = |credential| before.rights_of(&credential, BEFORE_ANY_EXPIRY).is_some();

@@ -397,7 +397,7 @@ fn set_fact(facts: &mut Facts, fact: &str, value: Option<String>) {
     if fact.starts_with("password/") && old != value {
         facts.retain(|other, hash| !other.starts_with("token/") || Some(&*hash) != old.as_ref());
     }
-    // A demotion reaches them for good.
+    // A demotion reduces their rights permanently.
     if let Some(name) = fact.strip_prefix("role/")
         && value.as_deref() == Some("reader")
     {
