@@ -20,6 +20,7 @@ pub mod package_switch;
 pub mod print;
 pub mod process;
 pub mod secret_path;
+pub mod service_files;
 pub mod skip;
 pub mod state_format;
 pub mod supervisor;
