@@ -6,7 +6,7 @@
 //!  | daemon                    |             | node                     |
 //!  +---------------------------+ HTTPS 2027  |   eccfg                  |
 //!  | server                    | <---------- |   agent  client          |
-//!  |   routes  console         |             |   worktree               |
+//!  |   routes  console         |             |   worktree  services     |
 //!  |   control  backup         |             |                          |
 //!  |   subversion  notify      |             |                          |
 //!  |   replication  state*     |             |                          |
@@ -47,6 +47,7 @@
 //! | `node` | `eccfg` | programs | the command on the nodes and for users: arguments, credentials, commits, output |
 //! | | `agent` | interfaces | keeps a node up to date: pull, watch, check, confirm, probe, revert |
 //! | | `client` | interfaces | the typed HTTP and git client, trust and pinning |
+//! | | `services` | storage | installs the files of Postfix and other daemons, as root |
 //! | | `worktree` | storage | a node's working copy: scan, merge, swap, recover |
 //! | `checker` | `evaluate` | decisions | builds each node's configuration as the mail server does; the option table |
 //! | | `validation` | decisions | checks of the mail server's configuration |

@@ -207,6 +207,21 @@ impl Layout {
         self.root.join("etc/eccfg/trust")
     }
 
+    /// Links to the descriptions of the services that this node manages: `/etc/eccfg/services`.
+    pub fn adopted_services(&self) -> PathBuf {
+        self.root.join("etc/eccfg/services")
+    }
+
+    /// The package's descriptions of services, and their scripts: `/usr/share/ecconfigd/services`.
+    pub fn packaged_services(&self) -> PathBuf {
+        self.root.join("usr/share/ecconfigd/services")
+    }
+
+    /// What root has installed for each service, and the files that it has replaced: `/var/lib/eccfg`.
+    pub fn service_state(&self) -> PathBuf {
+        self.root.join("var/lib/eccfg")
+    }
+
     /// Product-wide environment variables, such as `EXTRA_ARGS`: `/opt/msys/ecelerity/etc/environment`.
     pub fn environment(&self) -> PathBuf {
         self.etc().join("environment")

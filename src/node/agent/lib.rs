@@ -48,7 +48,7 @@ pub use drift::{compare_running, expire_scan, record_discarded_edits};
 pub use error::Error;
 pub use event::AgentEvent;
 pub use heads::{fetch_commit, fetch_newest, fetch_upstream, head_release, request_heads};
-pub use mail_server::check::TreeCheck;
+pub use mail_server::check::{TREE_VARIABLE, TreeCheck};
 pub use mail_server::console::{console_command, has_printed_configuration};
 pub use mail_server::reload::{ReloadError, is_enabled as is_reload_enabled, reload_command};
 pub use mail_server::shell::{CommandFailure, ShellCommand};

@@ -83,7 +83,8 @@ pub enum Error {
     /// A failure of an update that no other command can have.
     Agent(agent::Error),
     Undecided(Vec<Vec<u8>>),
-    InvalidFiles,
+    /// Holds the output of the node's own check, if that has failed.
+    InvalidFiles(Vec<String>),
     InvalidCommit,
     InvalidSettings,
 }
@@ -148,7 +149,9 @@ impl ToMessage for Error {
             .detail(printable_truncated_list(paths, 10))
             .hint("to commit all changes, run `eccfg commit --add-all --delete-all`")
             .hint("to commit only some files, run `eccfg commit FILE...`"),
-            Self::InvalidFiles => Message::new("the configuration has errors"),
+            Self::InvalidFiles(output) => {
+                Message::new("the configuration has errors").quote(output)
+            }
             Self::InvalidCommit => Message::new("commit aborted: the configuration has errors")
                 .hint("fix the errors and run the command again")
                 .hint("to commit anyway, add `--force-invalid REASON`"),
@@ -201,7 +204,7 @@ impl Error {
                 | agent::Error::FailingEdits(_),
             )
             | Self::Worktree(Rejected(_)) => 9,
-            Self::InvalidFiles | Self::InvalidCommit | Self::InvalidSettings => 10,
+            Self::InvalidFiles(_) | Self::InvalidCommit | Self::InvalidSettings => 10,
             Self::Refused(_) | Self::Agent(_) | Self::Worktree(_) | Self::Unconfirmed(_) => 1,
             Self::NoSuchRevision { .. }
             | Self::BeforeFirstRevision { .. }

@@ -13,7 +13,7 @@ use crate::swap::plan::CheckoutPlan;
 use crate::tree_files::split_name;
 use crate::{
     Checkout, Error, GLOBAL, MergeStrategy, Snapshots, TreeFiles, TreeId, UpdatePlan, UpdatedFiles,
-    Updater, WorkingCopy, WorkingCopyLock, blocking_file, difference, disk, revisions,
+    Updater, Validators, WorkingCopy, WorkingCopyLock, blocking_file, difference, disk, revisions,
 };
 
 /// The result of [`WorkingCopy::adopt_files`].
@@ -72,6 +72,23 @@ impl WorkingCopy {
         });
         let added = self.apply_around_files(self.plan(&targets, MergeStrategy::Abort)?)?;
         Ok(FoundFiles { snapshot, commits, added })
+    }
+
+    /// Checks out a local commit that lacks some files of the subcluster. The next update brings them back.
+    pub fn check_out_without(
+        &mut self,
+        lock: &WorkingCopyLock,
+        is_removed: impl Fn(&[u8]) -> bool,
+    ) -> Result<(), Error> {
+        let checkout = self.own_checkout();
+        let mut targets = Vec::from_iter(self.heads()?.into_iter().flatten());
+        let mut files = checkout.files(Some(targets[0]))?;
+        if files.extract_if(.., |path, _| is_removed(path)).count() > 0 {
+            targets[0] = checkout.placeholder_commit(targets[0], &files)?;
+            let plan = self.plan(&targets, MergeStrategy::Abort)?;
+            self.updater(lock).apply(plan, Validators::default())?;
+        }
+        Ok(())
     }
 
     /// Whether a release, given as one commit per checkout, is still what the server generated. Only the settings may

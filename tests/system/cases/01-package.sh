@@ -30,8 +30,6 @@ lrwxrwxrwx /usr/bin/eccfg
 lrwxrwxrwx /usr/bin/ecconfigd
 -rwxr-xr-x /usr/lib/ecconfigd/eccfg
 -rwxr-xr-x /usr/lib/ecconfigd/ecconfigd
--rwxr-xr-x /usr/lib/ecconfigd/momentum-helper
--rwxr-xr-x /usr/lib/ecconfigd/run-helper
 -rwxr-xr-x /usr/lib/ecconfigd/switch
 -rw-r--r-- /usr/lib/systemd/catalog/ecconfigd.catalog
 -rw-r--r-- /usr/lib/systemd/system/eccfg-helper.socket
@@ -58,12 +56,15 @@ lrwxrwxrwx /usr/bin/ecconfigd
 -rwxr-xr-x /usr/share/ecconfigd/examples/mirror/ecconfigd-mirror
 -rw-r--r-- /usr/share/ecconfigd/examples/mirror/ecconfigd-mirror.service
 -rw-r--r-- /usr/share/ecconfigd/examples/mirror/ecconfigd-mirror.timer
--rw-r--r-- /usr/share/ecconfigd/examples/postfix/count.awk
--rw-r--r-- /usr/share/ecconfigd/examples/postfix/environment
 -rwxr-xr-x /usr/share/ecconfigd/examples/postfix/create-instance
--rwxr-xr-x /usr/share/ecconfigd/examples/postfix/eccfg-postfix
 -rwxr-xr-x /usr/share/ecconfigd/examples/postfix/probe-dkim
 -rwxr-xr-x /usr/share/ecconfigd/examples/postfix/probe-login
+-rw-r--r-- /usr/share/ecconfigd/services/momentum.conf
+-rw-r--r-- /usr/share/ecconfigd/services/opendkim.conf
+-rw-r--r-- /usr/share/ecconfigd/services/postfix-count.awk
+-rw-r--r-- /usr/share/ecconfigd/services/postfix.conf
+-rw-r--r-- /usr/share/ecconfigd/services/rspamd.conf
+-rwxr-xr-x /usr/share/ecconfigd/services/postfix-service
 -rw-r--r-- /usr/share/ecconfigd/monitoring/alerts.yml
 -rw-r--r-- /usr/share/ecconfigd/monitoring/dashboard.json
 -rw-r--r-- /usr/share/doc/ecconfigd/changelog.gz
@@ -99,6 +100,7 @@ lrwxrwxrwx /usr/bin/ecconfigd
 -rw-r--r-- /usr/share/doc/ecconfigd/performance.md
 -rw-r--r-- /usr/share/doc/ecconfigd/mail-checks.md
 -rw-r--r-- /usr/share/doc/ecconfigd/postfix.md
+-rw-r--r-- /usr/share/doc/ecconfigd/services.md
 -rw-r--r-- /usr/share/doc/ecconfigd/recipes.md
 -rw-r--r-- /usr/share/doc/ecconfigd/replication.md
 -rw-r--r-- /usr/share/doc/ecconfigd/rollouts.md

@@ -13,11 +13,12 @@ use ecconfigd_momentum::assumptions::{
 
 use super::{DoctorResult, Examination, NoAnswer};
 use crate::Error;
+use crate::mail_server::confirm::health_command;
 use crate::mail_server::confirm::{HEALTH_TIMEOUT, HEALTH_VARIABLE};
 use crate::mail_server::console::{is_known_to_confirm, known_product, last_reload_answer};
 use crate::mail_server::duravip;
 use crate::mail_server::reload::{self, reload_command};
-use crate::mail_server::shell::{answer_of, configured_command, has_succeeded};
+use crate::mail_server::shell::{answer_of, has_succeeded};
 use crate::node::moment::oldest_start;
 
 /// Asking this socket shows what the console's client does when the mail server is down.
@@ -91,7 +92,7 @@ pub fn check_health(
     version: Option<&Output>,
 ) -> Result<DoctorResult, Error> {
     let check = DoctorCheck::Health;
-    if let Some(line) = configured_command(examination.context, HEALTH_VARIABLE)? {
+    if let Some(line) = health_command(examination.context)? {
         return Ok(check_health_command(examination, &line));
     }
     let Some(version) = version.filter(|version| has_succeeded(version)) else {

@@ -11,8 +11,8 @@ use serde::Serialize;
 use super::Examination;
 use crate::mail_server::check::{self, check_command};
 use crate::mail_server::confirm::RESTART_VARIABLE;
+use crate::mail_server::confirm::restart_command;
 use crate::mail_server::reload;
-use crate::mail_server::shell::configured_command;
 use crate::mail_server::traffic::{self, CounterSource};
 use crate::probe::NodeProbe;
 
@@ -95,9 +95,9 @@ pub fn disabled(examination: &Examination<'_>, carries_mail: bool) -> Vec<Disabl
     } else if NodeProbe::of(context).is_ok_and(|own| own == NodeProbe::Off) {
         add("probe", probe_consequence, "unset ECCFG_PROBE".to_owned());
     }
-    if matches!(configured_command(context, RESTART_VARIABLE), Ok(None)) {
-        let helper = "/usr/lib/ecconfigd/momentum-helper";
-        let fix = format!("run `{helper} --enable` for Momentum, or else set {RESTART_VARIABLE}");
+    if matches!(restart_command(context), Ok(None)) {
+        let fix =
+            format!("run `eccfg adopt momentum` for Momentum, or else set {RESTART_VARIABLE}");
         add("restart", "a mail server that a change kills stays down", fix);
     }
     disabled.extend(shared_server_user(context.layout));

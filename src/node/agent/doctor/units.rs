@@ -28,7 +28,7 @@ pub fn check_updates(examination: &Examination<'_>) -> DoctorResult {
 /// Tests that none of [`UNTESTED_COMMANDS`] needs the privileges that `NoNewPrivileges=` denies.
 pub fn check_commands(examination: &Examination<'_>) -> Result<DoctorResult, Error> {
     let check = DoctorCheck::Commands;
-    let fix = "use `eccfg helper`, as described in /usr/share/doc/ecconfigd/nodes.md";
+    let fix = "describe a service instead, as in /usr/share/doc/ecconfigd/services.md";
     for variable in UNTESTED_COMMANDS.split(' ') {
         let line = configured_command(examination.context, variable)?.unwrap_or_default();
         if let Some(name) = privileged_program(&line) {

@@ -9,9 +9,11 @@ use ecconfigd_api::{FailureStage, NodeFailure};
 use ecconfigd_base::tunable::Tunable;
 use ecconfigd_momentum::answers::{Product, confirms_check, reports_failure, reports_syntax_error};
 use ecconfigd_momentum::assumptions::{CHECK_PASSED, CHECK_PROGRAM, DUMP_PROGRAM};
+use ecconfigd_services::Step;
 use ecconfigd_worktree::{TreeRejection, TreeValidator, WorkingCopy};
 
 use super::console::known_product;
+use super::services::with_services;
 use super::shell::{ShellCommand, answer_of, configured_command, has_program};
 use crate::report::is_node_working_copy;
 use crate::{Context, Error};
@@ -100,7 +102,7 @@ impl<'a> TreeCheck<'a> {
 /// The configured check, or else the mail server's own if that is installed.
 pub fn check_command(context: Context<'_>) -> Result<Option<String>, Error> {
     let default = || has_program(context, CHECK_PROGRAM).then(|| CHECK_PROGRAM.to_owned());
-    Ok(configured_command(context, VARIABLE)?.or_else(default))
+    with_services(context, Step::Check, configured_command(context, VARIABLE)?.or_else(default))
 }
 
 /// Whether the result of a command line is that of the vendor's check.

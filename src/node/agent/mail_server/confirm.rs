@@ -14,12 +14,14 @@ use ecconfigd_momentum::answers::{Product, is_console_error};
 use ecconfigd_momentum::assumptions::{
     CONSOLE_PROGRAM, RELOAD_REQUEST, RELOAD_SUCCEEDED, VERSION_REQUEST,
 };
+use ecconfigd_services::Step;
 use nix::libc::O_NOFOLLOW;
 
 use super::console::{self, installed_console_command};
 use super::duravip;
 use super::loaded::PendingLoad;
-use super::reload::{self, reload_command};
+use super::reload::{self, own_reload_command, reload_command};
+use super::services::{self, with_services};
 use super::shell::{CommandFailure, ShellCommand, configured_command, has_succeeded};
 use super::traffic::around_reload;
 use crate::drift::record_installed_edits;
@@ -55,6 +57,22 @@ fn stamp_health_check(context: Context<'_>) -> Result<(), Error> {
     opened.and_then(|opened| opened.set_modified(SystemTime::now())).map_err(Error::file(&file))
 }
 
+/// The health check, unless that is only the console's `version`.
+pub fn health_command(context: Context<'_>) -> Result<Option<String>, Error> {
+    let version = installed_console_command(context, VERSION_REQUEST)?;
+    let own = configured_command(context, HEALTH_VARIABLE)?.or(version.clone());
+    Ok(with_services(context, Step::Test, own)?.filter(|line| Some(line) != version.as_ref()))
+}
+
+/// A restart takes the place of a reload, so `None` if it would leave out a mail server that reads the working copy.
+pub fn restart_command(context: Context<'_>) -> Result<Option<String>, Error> {
+    let own = configured_command(context, RESTART_VARIABLE)?;
+    let is_complete = own.is_some()
+        || own_reload_command(context)?.is_none()
+        || services::adopted(context)?.iter().any(|service| !service.has_files());
+    Ok(with_services(context, Step::Restart, own)?.filter(|_| is_complete))
+}
+
 /// How the mail server gets the checked-out files.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum LoadMethod {
@@ -86,9 +104,9 @@ impl<'a> MailServer<'a> {
     /// `None` if this node has no reload command.
     pub fn of(context: Context<'a>) -> Result<Option<Self>, Error> {
         let Some(reload) = reload_command(context)? else { return Ok(None) };
-        let health = configured_command(context, HEALTH_VARIABLE)?;
+        let health = health_command(context)?;
         let version = installed_console_command(context, VERSION_REQUEST)?;
-        let restart = configured_command(context, RESTART_VARIABLE)?;
+        let restart = restart_command(context)?;
         let restore = configured_command(context, RESTORE_VARIABLE)?;
         Ok(Some(Self {
             context,

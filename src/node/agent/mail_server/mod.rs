@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `shell` | runs one command, and redacts its output |
 //! | `console` | Momentum's console, and what it has answered |
+//! | `services` | the commands of Postfix and other services, which the helper runs as root |
 //! | `check` | the configuration check |
 //! | `reload`, `restart` | has the mail server load the files, and tracks what needs a restart |
 //! | `loaded` | what it has loaded, which decides what has to follow a reload |
@@ -18,5 +19,6 @@ pub mod duravip;
 pub mod loaded;
 pub mod reload;
 pub mod restart;
+pub mod services;
 pub mod shell;
 pub mod traffic;

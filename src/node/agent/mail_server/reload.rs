@@ -6,8 +6,11 @@ use ecconfigd_api::{FailureStage, NodeFailure};
 use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_momentum::ClusterBoot;
 use ecconfigd_momentum::assumptions::RELOAD_REQUEST;
+use ecconfigd_services::Step;
 
-use super::shell::{ShellCommand, mail_server_command};
+use super::console::installed_console_command;
+use super::services::with_services;
+use super::shell::{ShellCommand, configured_command};
 use crate::{AgentEvent, Context, Error};
 
 /// Overrides the reload command. Set in the process environment or the `environment` file.
@@ -59,7 +62,15 @@ impl ReloadError {
 
 /// `None` if no command is configured and the mail server's console is not installed.
 pub fn reload_command(context: Context<'_>) -> Result<Option<String>, Error> {
-    mail_server_command(context, VARIABLE, RELOAD_REQUEST)
+    with_services(context, Step::Reload, own_reload_command(context)?)
+}
+
+/// The command for a mail server that reads the working copy itself.
+pub fn own_reload_command(context: Context<'_>) -> Result<Option<String>, Error> {
+    match configured_command(context, VARIABLE)? {
+        Some(command) => Ok(Some(command)),
+        None => installed_console_command(context, RELOAD_REQUEST),
+    }
 }
 
 /// Whether updates reload the mail server, which requires a reload command and that cluster.boot allows it.

@@ -21,7 +21,7 @@ use nix::sys::signal::{SIGKILL, killpg};
 use nix::unistd::{Pid, setsid};
 use rustix::fs::{MemfdFlags, memfd_create};
 
-use super::console::installed_console_command;
+use super::services::command_name;
 use crate::redaction::redactor;
 use crate::{Context, Error};
 
@@ -30,19 +30,6 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Absolute, so that the child's `PATH` cannot choose it.
 const SHELL: &str = "/bin/sh";
-
-/// The command in `variable`, or else the one that sends `request` to the mail server's console. `None` if the
-/// variable is empty and the console is not installed.
-pub fn mail_server_command(
-    context: Context<'_>,
-    variable: &str,
-    request: &str,
-) -> Result<Option<String>, Error> {
-    match configured_command(context, variable)? {
-        Some(command) => Ok(Some(command)),
-        None => installed_console_command(context, request),
-    }
-}
 
 /// The command in `variable`, unless that is unset or empty.
 pub fn configured_command(context: Context<'_>, variable: &str) -> Result<Option<String>, Error> {
@@ -118,6 +105,7 @@ impl From<io::Error> for CommandFailureCause {
 impl<'a> ShellCommand<'a> {
     /// Creates a command with no input and a two-minute timeout.
     pub fn new(context: Context<'a>, name: &'a str, line: &'a str) -> Self {
+        let name = command_name(name, line);
         Self { context, name, line, input: b"", variable: None, time_limit: TIMEOUT }
     }
 

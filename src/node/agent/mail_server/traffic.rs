@@ -20,11 +20,13 @@ use serde::{Deserialize, Serialize};
 
 use super::console::is_manager;
 use super::loaded::last_loaded;
+use super::services::with_services;
 use super::shell::{ShellCommand, configured_command};
 use crate::probe::is_own_address;
 use crate::redaction::redactor;
 use crate::state::AgentState;
 use crate::{AgentEvent, Context};
+use ecconfigd_services::Step;
 
 /// The command that prints the counters, instead of Momentum's HTTP API. The console is never polled by default.
 pub const VARIABLE: &str = "ECCFG_METRICS";
@@ -69,7 +71,8 @@ impl CounterSource {
         context: Context<'_>,
         stats_listener: impl FnOnce() -> Option<SocketAddr>,
     ) -> Option<Self> {
-        if let Some(line) = configured_command(context, VARIABLE).ok()? {
+        let of_services = with_services(context, Step::Metrics, None).ok()?;
+        if let Some(line) = configured_command(context, VARIABLE).ok()?.or(of_services) {
             return Some(Self::Command(line));
         }
         // An address of another machine would report that machine's mail.

@@ -14,10 +14,12 @@ use ecconfigd_worktree::WorkingCopy;
 
 use crate::assignment::commits_of;
 use crate::mail_server::console::is_manager;
+use crate::mail_server::services::with_services;
 use crate::mail_server::shell::{ShellCommand, configured_command};
 use crate::node::profile::own_profile;
 use crate::node::site::CommittedFiles;
 use crate::{Context, Error};
+use ecconfigd_services::Step;
 
 const VARIABLE: &str = "ECCFG_PROBE";
 /// The command that prints the listeners of the installed configuration, for a mail server other than Momentum.
@@ -72,12 +74,13 @@ impl NodeProbe {
     }
 }
 
-/// The listeners that `ECCFG_LISTENERS` prints, or `None` if it is not set.
+/// The listeners that the services and `ECCFG_LISTENERS` print, or `None` without such a command.
 ///
 /// # Errors
 /// If the command fails, or prints something else.
 pub fn installed_listeners(context: Context<'_>) -> Result<Option<Vec<SmtpListener>>, Error> {
-    let Some(line) = configured_command(context, LISTENERS_VARIABLE)? else { return Ok(None) };
+    let own = configured_command(context, LISTENERS_VARIABLE)?;
+    let Some(line) = with_services(context, Step::Listeners, own)? else { return Ok(None) };
     let refuse =
         |cause: String| Error::refused(format!("{LISTENERS_VARIABLE} failed: {cause}"), []);
     let command = ShellCommand::new(context, LISTENERS_VARIABLE, &line);

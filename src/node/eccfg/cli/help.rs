@@ -64,6 +64,7 @@ const ALL: [Group; 9] = [
             "doctor",
             "bootstrap",
             "takeover",
+            "adopt",
             "register",
             "watch",
             "helper",

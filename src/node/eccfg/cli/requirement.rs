@@ -39,6 +39,7 @@ impl EccfgCommand {
             Self::Join(_) => Node("join"),
             Self::Doctor { .. } => Node("doctor"),
             Self::Watch => Node("watch"),
+            Self::Adopt { .. } => Node("adopt"),
             Self::Helper { .. } => Node("helper"),
             Self::Trust(_) => Node("trust"),
             Self::Relocate(_) => Node("relocate"),

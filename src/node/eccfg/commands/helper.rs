@@ -1,110 +1,94 @@
-//! `eccfg helper`: runs an action as root through eccfg-helper.socket. `packaging/run-helper` is the other end.
+//! `eccfg helper`: both ends of eccfg-helper.socket, through which a node runs its services' commands as root.
+//!
+//! The request and the response are JSON, and each ends with its direction of the connection.
 
-use std::io::{self, ErrorKind, IsTerminal, Read, Write};
+use std::io::{self, Read, Write};
 use std::net::Shutdown;
 use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
 use std::time::Duration;
 
+use ecconfigd_agent::{TREE_VARIABLE, known_name};
 use ecconfigd_base::message::Message;
+use ecconfigd_services::{MAX_REQUEST, Request, Service, Sources, Step, read_sources};
 
 use crate::Error;
 use crate::session::Session;
 
-/// Longer than the other end lets the helper run, so that its result arrives.
+/// The action with which eccfg-helper@.service starts the other end.
+pub const SERVE: &str = "serve";
+/// A little less than the agent waits for a command.
 const TIMEOUT: Duration = Duration::from_secs(118);
-/// More than the other end sends.
-const MAX_RESPONSE: u64 = 1 << 20;
+
+/// The output, or the text of the error.
+type Response = Result<String, String>;
 
 pub fn run(session: &Session, action: &str) -> Result<(), Error> {
-    if action.contains('\n') {
-        return Err(Error::refused(format!("invalid action {action:?}"), []));
+    let step =
+        action.parse().map_err(|_| Error::usage(format!("unknown action {action:?}"), []))?;
+    let services = Service::adopted(&session.layout).map_err(Error::Refused)?;
+    if services.is_empty() {
+        return Err(Error::refused("this node has no services", ["see `eccfg help adopt`"]));
     }
+    let mut sources = Sources::default();
+    if matches!(step, Step::Check | Step::Reload | Step::Restart)
+        && services.iter().any(Service::has_files)
+    {
+        let tree =
+            std::env::var_os(TREE_VARIABLE).map_or(session.layout.working_copy(), PathBuf::from);
+        let node = known_name(session.agent())?.unwrap_or_default();
+        sources = read_sources(&tree, &node, &services).map_err(Error::Refused)?;
+    }
+
+    let request = Request { step, sources };
+    // With `--root`, eccfg keeps the caller's privileges.
+    let output = if session.layout.is_system() {
+        send(session, &request)?.map_err(|text| Message::decode(&text))
+    } else {
+        ecconfigd_services::serve(&session.layout, &request)
+    };
+    session.output.print_bytes(output.map_err(Error::Refused)?.as_bytes())
+}
+
+fn send(session: &Session, request: &Request) -> Result<Response, Error> {
     let path = session.layout.helper_socket();
-    let stream = UnixStream::connect(&path).map_err(|error| {
+    let mut stream = UnixStream::connect(&path).map_err(|error| {
+        let hint = match error.kind() {
+            io::ErrorKind::PermissionDenied => "run this command as root",
+            _ => "to enable the helper, run `systemctl enable --now eccfg-helper.socket`",
+        };
         Error::refused(
-            format!("cannot connect to {}: {error}", path.display()),
-            ["to enable the helper, run `systemctl enable --now eccfg-helper.socket`"],
+            Message::new(format!("cannot connect to {}", path.display())).because(error),
+            [hint],
         )
     })?;
-    let result = if io::stdin().is_terminal() {
-        exchange(stream, action, io::empty())
-    } else {
-        exchange(stream, action, io::stdin().lock())
+    let mut exchange = || {
+        stream.set_read_timeout(Some(TIMEOUT))?;
+        stream.set_write_timeout(Some(TIMEOUT))?;
+        stream.write_all(&serde_json::to_vec(request)?)?;
+        stream.shutdown(Shutdown::Write)?;
+        io::Result::Ok(serde_json::from_str(&io::read_to_string(&stream)?)?)
     };
-    let (status, output) = result.map_err(|error| {
+    exchange().map_err(|error| {
         Error::refused(
-            format!("no result from the helper: {error}"),
+            Message::new("no result from the helper").because(error),
             ["to see its log, run `journalctl -u 'eccfg-helper@*'`"],
         )
-    })?;
-    if status == 0 {
-        return session.output.print_bytes(&output);
-    }
-    let summary = format!("helper action {action:?} exited with status {status}");
-    Err(Error::Refused(Message::new(summary).quote([String::from_utf8_lossy(&output)])))
+    })
 }
 
-/// Sends the request, and returns the helper's exit status and output.
-fn exchange(mut stream: UnixStream, action: &str, input: impl Read) -> io::Result<(u8, Vec<u8>)> {
-    stream.set_read_timeout(Some(TIMEOUT))?;
-    stream.set_write_timeout(Some(TIMEOUT))?;
-    // If the other end rejects the request before it has read all of it, its response gives the reason.
-    let unless_closed = |result: io::Result<()>| match result {
-        Err(error)
-            if matches!(error.kind(), ErrorKind::BrokenPipe | ErrorKind::ConnectionReset) =>
-        {
-            Ok(())
-        }
-        result => result,
+/// Serves the connection on standard input and output. The whole request is read first, so that a slow client holds
+/// no lock.
+pub fn serve(session: &Session) -> Result<(), Error> {
+    let read = || {
+        let text = io::read_to_string(io::stdin().take(MAX_REQUEST))?;
+        io::Result::Ok(serde_json::from_str(&text)?)
     };
-    let mut request = action.as_bytes().chain(&b"\n"[..]).chain(input);
-    unless_closed(io::copy(&mut request, &mut stream).and_then(|_| stream.flush()))?;
-    stream.shutdown(Shutdown::Write)?;
-    let mut response = Vec::new();
-    unless_closed(stream.take(MAX_RESPONSE).read_to_end(&mut response).map(drop))?;
-    let parsed = response.iter().position(|&byte| byte == b'\n').and_then(|end| {
-        let status = str::from_utf8(&response[..end]).ok()?.parse().ok()?;
-        Some((status, response[end + 1..].to_vec()))
-    });
-    parsed.ok_or_else(|| io::Error::other("the connection was closed without an exit status"))
-}
-
-#[cfg(test)]
-mod tests {
-    use std::thread;
-
-    use super::*;
-
-    fn result_of(response: &'static str) -> io::Result<(u8, Vec<u8>)> {
-        let (client, mut server) = UnixStream::pair().unwrap();
-        let server = thread::spawn(move || {
-            assert_eq!(io::read_to_string(&server).unwrap(), "reload\ninput");
-            server.write_all(response.as_bytes()).unwrap();
-        });
-        let result = exchange(client, "reload", &b"input"[..]);
-        server.join().unwrap();
-        result
-    }
-
-    #[test]
-    fn status_comes_from_the_first_line_only() {
-        assert_eq!(result_of("0\n").unwrap(), (0, Vec::new()));
-        assert_eq!(result_of("3\n0\nfailed\n").unwrap(), (3, b"0\nfailed\n".to_vec()));
-    }
-
-    #[test]
-    fn response_without_a_status_is_a_failure() {
-        for response in ["", "0", "\n", "ok\n0\n"] {
-            assert!(result_of(response).is_err(), "{response:?}");
-        }
-    }
-
-    #[test]
-    fn early_rejection_is_not_hidden_by_the_failed_write() {
-        let (client, mut server) = UnixStream::pair().unwrap();
-        server.write_all(b"126\ntoo large\n").unwrap();
-        drop(server);
-        let result = exchange(client, "check", io::repeat(b'x'));
-        assert_eq!(result.unwrap(), (126, b"too large\n".to_vec()));
-    }
+    let request = read()
+        .map_err(|error| Error::refused(Message::new("invalid request").because(error), []))?;
+    let response: Response =
+        ecconfigd_services::serve(&session.layout, &request).map_err(|error| error.text());
+    // A client that has given up is not worth a log entry.
+    let _ = serde_json::to_writer(io::stdout(), &response);
+    Ok(())
 }

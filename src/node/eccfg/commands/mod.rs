@@ -67,10 +67,19 @@ pub fn run(
         printer.record(|result| doctor::run(session, bundle.as_deref(), result))?;
         return Ok(Completion::Done);
     }
+    if matches!(&command, EccfgCommand::Helper { action } if action == helper::SERVE) {
+        return helper::serve(session).map(|()| Completion::Done);
+    }
 
     let tree = session.options.working_copy.clone().unwrap_or(session.layout.working_copy());
     let tree = std::path::absolute(&tree).map_err(Error::file(&tree))?;
     ecconfigd_base::files::check_available(&tree).map_err(|error| Error::refused(error, []))?;
+    if let EccfgCommand::Adopt { services } = &command {
+        let adoption = setup::adopt::prepare(session, services)?;
+        drop_privileges(session, &command)?;
+        printer.record(|result| setup::adopt::run(session, adoption, result))?;
+        return Ok(Completion::Done);
+    }
     let switch = match &command {
         EccfgCommand::Takeover(options) => takeover::prepare_switch(session, options)?,
         _ => None,
@@ -306,7 +315,9 @@ fn dispatch(
         EccfgCommand::Drift { wanted } => nodes::drift(session, wanted.as_deref(), printer)?,
         EccfgCommand::Rollout(options) => rollout::run(session, &options, printer)?,
         EccfgCommand::Helper { action } => helper::run(session, &action)?,
-        EccfgCommand::Doctor { .. } => unreachable!("it has run before the switch of users"),
+        EccfgCommand::Doctor { .. } | EccfgCommand::Adopt { .. } => {
+            unreachable!("it has begun before the switch of users")
+        }
         EccfgCommand::Watch => watch::run(session)?,
         EccfgCommand::Subcluster(command) => {
             return subcluster::run(session, &command, submission, printer);

@@ -33,6 +33,7 @@ pub(super) const CHANGES: &[CommandEntry] = &[
     entry::<FilesResult>(&[
         "eccfg pull",
         "eccfg add",
+        "eccfg adopt",
         "eccfg delete",
         "eccfg mv",
         "eccfg cp",

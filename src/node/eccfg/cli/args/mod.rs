@@ -198,14 +198,26 @@ pub enum EccfgCommand {
         #[arg(long, value_name = "FILE")]
         bundle: Option<PathBuf>,
     },
-    /// Run an action of this node's privileged helper.
+    /// Manage a service that is running on this node, such as Postfix.
     ///
-    /// For commands such as ECCFG_RELOAD that need root. eccfg-helper.socket runs /etc/eccfg/helper as root, with
-    /// ACTION as its only argument and a copy of standard input. Only ecuser and root can connect. Prints the
-    /// helper's output, and exits with status 1 if the helper fails.
-    #[command(after_help = examples(&["eccfg helper health"]))]
+    /// Requires root. If the repository has no files for the service, copies the host's into the working copy, with
+    /// keys and passwords as secrets. Otherwise the next update installs the repository's files, and restores the
+    /// host's own if they fail. Turns on eccfg-helper.socket, and eccfg-watch.service for a service that has files.
+    ///
+    /// Those files can name programs to run, so ecuser and whoever can commit them can become root on this node.
+    #[command(after_help = examples(&["eccfg adopt postfix opendkim"]))]
+    Adopt {
+        /// A name for which /etc/eccfg or /usr/share/ecconfigd/services has a description, SERVICE.conf.
+        #[arg(required = true, value_name = "SERVICE")]
+        services: Vec<String>,
+    },
+    /// Run a command of this node's services as root.
+    ///
+    /// Updates do this by themselves. `reload` and `restart` first install the files of the working copy, including
+    /// uncommitted changes, and without a check or a revert. Only ecuser and root can use it.
+    #[command(after_help = examples(&["eccfg helper test"]))]
     Helper {
-        /// A word of lowercase letters, digits and hyphens.
+        /// One of check, reload, restart, test, listeners and metrics.
         action: String,
     },
     /// Show the status of the nodes, or hold or remove one.

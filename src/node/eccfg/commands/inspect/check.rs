@@ -5,8 +5,9 @@ use std::env;
 use std::io::stdout;
 use std::path::Path;
 
+use ecconfigd_agent::TreeCheck;
 use ecconfigd_validation::{MAX_LISTED, Report, ReportFormat, counted, report_json};
-use ecconfigd_worktree::{WorkingCopy, WorkingCopyPaths};
+use ecconfigd_worktree::{TreeRejection, TreeValidator, WorkingCopy, WorkingCopyPaths};
 use serde::Serialize;
 
 use crate::Error;
@@ -74,7 +75,12 @@ pub fn run(
     })?;
     let comparison = Comparison::of_changes(&working_copy, &working_copy.changes()?)?;
     let comparison = comparison.for_nodes(nodes::mail_servers(session, &working_copy));
-    printer.report(session.output, check(session, options, &selection, Some(&comparison))?)
+    let mut report = check(session, options, &selection, Some(&comparison))?;
+    if !selection.within.is_empty() && !report.report.has_errors() {
+        let node_check = TreeCheck::of(session.agent(), &working_copy)?;
+        report.node_result = node_check.map(|check| check.validate(&working_copy.paths.tree));
+    }
+    printer.report(session.output, report)
 }
 
 /// The files selected on the command line.
@@ -136,7 +142,14 @@ fn check<'a>(
     if options.format != ReportFormat::Human && report.diagnostics.len() > MAX_LISTED {
         session.output.warn(format_args!("{} (only {MAX_LISTED} listed)", report.summary()));
     }
-    Ok(CheckReport { report, format: options.format, selection, comparison, changed_only })
+    Ok(CheckReport {
+        report,
+        format: options.format,
+        selection,
+        comparison,
+        changed_only,
+        node_result: None,
+    })
 }
 
 struct CheckReport<'a> {
@@ -145,6 +158,8 @@ struct CheckReport<'a> {
     selection: &'a Selection<'a>,
     comparison: Option<&'a Comparison<'a>>,
     changed_only: bool,
+    /// The result of the check that an update would run, if the node has one.
+    node_result: Option<Result<(), TreeRejection>>,
 }
 
 impl CheckReport<'_> {
@@ -177,14 +192,22 @@ impl CommandReport for CheckReport<'_> {
             return output.print_bytes(text.as_bytes());
         }
         output.print_styled(&text)?;
-        if self.report.diagnostics.is_empty() {
-            output.info(success_message(self.count_checked_files(), self.changed_only));
+        match self.node_result {
+            Some(Ok(())) => output.info("The files have passed this node's configuration check."),
+            None if self.report.diagnostics.is_empty() => {
+                output.info(success_message(self.count_checked_files(), self.changed_only));
+            }
+            _ => {}
         }
         Ok(())
     }
 
     fn conclude(self) -> Result<(), Error> {
-        if self.report.has_errors() { Err(Error::InvalidFiles) } else { Ok(()) }
+        match self.node_result {
+            Some(Err(TreeRejection(failure))) => Err(Error::InvalidFiles(failure.details())),
+            _ if self.report.has_errors() => Err(Error::InvalidFiles(Vec::new())),
+            _ => Ok(()),
+        }
     }
 }
 

@@ -3,7 +3,8 @@
 mod files;
 mod keys;
 
-pub(super) use self::files::ensure_no_edited_plaintext;
+pub(super) use self::files::{encrypt, ensure_no_edited_plaintext};
+pub(super) use self::keys::current_recipient;
 use crate::Error;
 use crate::cli::args::SecretCommand;
 use crate::cli::caller_files::CallerFiles;

@@ -1,5 +1,6 @@
 //! Commands that connect a node or a user to its servers.
 
+pub mod adopt;
 pub mod bootstrap;
 pub mod checkout;
 mod cluster_boot_file;

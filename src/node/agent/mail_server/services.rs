@@ -1,0 +1,48 @@
+//! The commands of the services that root has adopted. They run before the node's other commands, so a host can have
+//! both Momentum and rspamd.
+
+use std::env;
+
+use ecconfigd_services::{Service, Step};
+
+use crate::{Context, Error};
+
+/// What messages call a command line that includes the helper.
+const HELPER: &str = "eccfg helper";
+
+/// The adopted services. A user's checkout has none.
+pub fn adopted(context: Context<'_>) -> Result<Vec<Service>, Error> {
+    if !context.is_node() {
+        return Ok(Vec::new());
+    }
+    Service::adopted(context.layout).map_err(Error::Refused)
+}
+
+/// The command line that runs `step` for the services, and then `other`.
+pub fn with_services(
+    context: Context<'_>,
+    step: Step,
+    other: Option<String>,
+) -> Result<Option<String>, Error> {
+    // The helper itself checks the permissions of files, and finds their drift.
+    let is_built_in = matches!(step, Step::Check | Step::Test);
+    let takes_part = |service: &Service| service.has(step) || (is_built_in && service.has_files());
+    if !adopted(context)?.iter().any(takes_part) {
+        return Ok(other);
+    }
+    let mut line = format!("{HELPER} {step}");
+    if !context.layout.is_system() {
+        let program = env::current_exe().map_err(Error::file("/proc/self/exe".as_ref()))?;
+        let words = [program.to_string_lossy(), context.layout.root().to_string_lossy()];
+        // Quoting fails only for a NUL, which a path cannot contain.
+        let [program, root] =
+            words.map(|word| shlex::try_quote(&word).unwrap_or_default().into_owned());
+        line = format!("{program} helper {step} --root {root}");
+    }
+    Ok(Some(other.map_or(line.clone(), |other| format!("{line} || exit; {other}"))))
+}
+
+/// The name of a command for messages. Its `variable` may be unset if the services are all that it runs.
+pub fn command_name<'a>(variable: &'a str, line: &str) -> &'a str {
+    if line.contains(HELPER) && !line.contains("|| exit") { HELPER } else { variable }
+}

@@ -1,0 +1,190 @@
+//! `eccfg adopt`: has this node manage services that are already running.
+
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+
+use ecconfigd_agent::{first_contact, known_name};
+use ecconfigd_api::output::FilesResult;
+use ecconfigd_base::files::act_as_owner_of;
+use ecconfigd_base::message::Message;
+use ecconfigd_base::package_switch::SwitchStep;
+use ecconfigd_base::print::printable;
+use ecconfigd_base::secret_path;
+use ecconfigd_base::service_files::{SHARED, sources};
+use ecconfigd_services::{Service, Sources, Step, host_sources, read_sources};
+use ecconfigd_worktree::{FileStatus, FileVersion, Snapshots, WorkingCopy, WorkingCopyLock};
+use git2::FileMode;
+use nix::unistd::geteuid;
+
+use crate::Error;
+use crate::cli::paths::shell_quoted;
+use crate::commands::secret::{current_recipient, encrypt};
+use crate::login::LoginAs;
+use crate::output::changes::print_file;
+use crate::session::Session;
+
+const ENABLE_HELPER: &str = "systemctl --quiet enable --now eccfg-helper.socket";
+/// A watch that is already running may be waiting for this command's lock.
+const ENABLE_WATCH: &str = "systemctl --quiet disable --now eccfg-pull.timer && \
+    systemctl --quiet enable eccfg-watch.service && systemctl --no-block restart eccfg-watch.service";
+
+/// What root has found out and prepared. Nothing on the host has changed yet.
+pub struct Adoption {
+    /// The names that the services use in `default`, apart from those that were adopted before.
+    new_names: Vec<String>,
+    /// The host's files of the services for which the working copy has none.
+    found: Sources,
+    enable: SwitchStep,
+}
+
+/// Runs before the switch to the service user.
+pub fn prepare(session: &Session, names: &[String]) -> Result<Adoption, Error> {
+    let layout = &session.layout;
+    if !geteuid().is_root() || session.options.working_copy.is_some() {
+        return Err(Error::refused("only root can adopt a service, and only without --wc", []));
+    }
+    let tree = layout.working_copy();
+    if !tree.exists() {
+        return Err(Error::refused("this host is not a node yet", ["run `eccfg bootstrap` first"]));
+    }
+    let directory = quoted(&layout.adopted_services());
+    let mut commands = vec![format!("umask 022 && mkdir -p {directory}")];
+    let (mut new_names, mut found) = (Vec::new(), Sources::default());
+    for name in names {
+        let file = description(session, name)?;
+        let service = Service::load(layout, &file).map_err(Error::Refused)?;
+        commands.push(format!("ln -sf {} {directory}", quoted(&file)));
+        if layout.adopted_services().join(format!("{name}.conf")).exists() {
+            continue;
+        }
+        ensure_running(&service)?;
+        let existing = {
+            let _acting = act_as_owner_of(&tree).map_err(Error::file(&tree))?;
+            let node = known_name(session.agent())?.unwrap_or_default();
+            read_sources(&tree, &node, std::slice::from_ref(&service)).map_err(Error::Refused)?
+        };
+        if !existing.has_files_of(&service) {
+            found.0.extend(host_sources(&service, &existing).map_err(Error::Refused)?.0);
+        }
+        new_names.extend(service.installed_names());
+        // What an earlier adoption has recorded is out of date.
+        commands.push(format!("find {} -maxdepth 1 -type f -delete", quoted(&service.state)));
+    }
+    Service::adopted(layout).map_err(Error::Refused)?.iter().try_for_each(ensure_running)?;
+    if layout.has_systemd() {
+        commands.push(ENABLE_HELPER.to_owned());
+        commands.extend((!new_names.is_empty()).then(|| ENABLE_WATCH.to_owned()));
+    }
+    let enable =
+        SwitchStep::spawn(&commands.join(" && ")).map_err(|error| Error::refused(error, []))?;
+    Ok(Adoption { new_names, found, enable })
+}
+
+fn ensure_running(service: &Service) -> Result<(), Error> {
+    let note = "the services must be running, because their files become the node's only snapshot";
+    service.run(Step::Test).map(drop).map_err(|error| Error::Refused(error.note(note)))
+}
+
+fn quoted(path: &Path) -> String {
+    shell_quoted(path.as_os_str().as_bytes())
+}
+
+/// The site's own description takes precedence over the package's.
+fn description(session: &Session, name: &str) -> Result<PathBuf, Error> {
+    let own = session.layout.adopted_services().with_file_name(format!("{name}.conf"));
+    let packaged = session.layout.packaged_services();
+    let files = [own.clone(), packaged.join(format!("{name}.conf"))];
+    files.into_iter().find(|file| !name.contains('/') && file.exists()).ok_or_else(|| {
+        Error::refused(
+            format!("no description of the service {name:?}"),
+            [
+                &*format!("to list those of the package, run `ls {}`", packaged.display()),
+                &*format!("to write {}, see /usr/share/doc/ecconfigd/services.md", own.display()),
+            ],
+        )
+    })
+}
+
+pub fn run(session: &Session, adoption: Adoption, result: &mut FilesResult) -> Result<(), Error> {
+    let Adoption { new_names, found, enable } = adoption;
+    let (lock, mut working_copy) = session.lock_working_copy()?;
+    // First, because this needs a server and a password.
+    let mut recipient = None;
+    if found.0.values().any(|source| source.is_secret) {
+        let checkout = working_copy.own_checkout();
+        let mut remote = session.connect(&working_copy, checkout, LoginAs::Caller)?;
+        recipient =
+            Some(current_recipient(&mut remote, &checkout.subcluster, &mut result.changed)?);
+    }
+
+    // With no files for a service, the helper gives the host its own. So such a tree is what the node is running.
+    let mut snapshot = None;
+    if !new_names.is_empty() {
+        remove_files(session, &mut working_copy, &lock, &new_names)?;
+        snapshot = Snapshots::of(&mut working_copy, &lock)?.take()?;
+    }
+    result.changed.mark();
+    enable
+        .run()
+        .map_err(|_| Error::refused("cannot enable the helper (see the output above)", []))?;
+    if !new_names.is_empty() {
+        let commits = Vec::from_iter(working_copy.heads()?.into_iter().flatten());
+        first_contact(session.agent(), &mut working_copy, &lock, snapshot, &commits)?;
+    }
+
+    for (name, source) in &found.0 {
+        let mut path = format!("{SHARED}/{name}").into_bytes();
+        let (editor, content) = (working_copy.editor(&lock), &source.content.0);
+        if let Some(recipient) = recipient.as_ref().filter(|_| source.is_secret) {
+            editor.write_encrypted(
+                &path,
+                encrypt(recipient, &path, content)?.as_bytes(),
+                Some(content),
+            )?;
+            path = secret_path::encrypted(&path);
+        } else {
+            let id = working_copy.own_checkout().repository.blob(content)?;
+            let mode = if source.is_executable { FileMode::BlobExecutable } else { FileMode::Blob };
+            editor.write_version(0, &path, FileVersion { id, mode: mode.into() })?;
+        }
+        print_file(session.output, FileStatus::Added, &path, result);
+    }
+    session.output.note(outcome(&new_names, &found));
+    Ok(())
+}
+
+fn remove_files(
+    session: &Session,
+    working_copy: &mut WorkingCopy,
+    lock: &WorkingCopyLock,
+    names: &[String],
+) -> Result<(), Error> {
+    let node = known_name(session.agent())?.unwrap_or_default();
+    let is_used =
+        |path: &[u8]| !sources([&*String::from_utf8_lossy(path)], &node, names).is_empty();
+    let changes = working_copy.changes()?;
+    if let Some(path) =
+        changes.iter().map(|change| working_copy.path_of(change)).find(|path| is_used(path))
+    {
+        return Err(Error::refused(
+            format!("{} has uncommitted changes", printable(&path)),
+            ["commit or remove them first"],
+        ));
+    }
+    Ok(working_copy.check_out_without(lock, is_used)?)
+}
+
+fn outcome(new_names: &[String], found: &Sources) -> Message {
+    if new_names.is_empty() {
+        return Message::new("ecuser can now have root run the commands of these services");
+    }
+    let grant = Message::new(
+        "ecuser, and whoever can commit these services' files, can now become root on this node",
+    )
+    .detail("such files can name programs to run");
+    if found.0.is_empty() {
+        grant.hint("to install the repository's files and see the result, run `eccfg pull`")
+    } else {
+        grant.hint("to deploy the files, run `eccfg commit --message 'Adopt the configuration'`")
+    }
+}

@@ -1,0 +1,142 @@
+//! Turns the files that a service is running with into those of a working copy.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use ecconfigd_base::message::{Message, log_warning};
+use ecconfigd_base::service_files::{APPEND, is_ignored, is_within};
+use ecconfigd_momentum::masking::contains_private_key;
+
+use crate::files::{Bytes, Content, Files};
+use crate::permissions::{Permissions, WORLD_READABLE, default_for};
+use crate::plan::{Plan, Wanted};
+use crate::service::{Service, Step, lines};
+use crate::sources::{Source, Sources, stem};
+use crate::stage;
+
+/// What package managers add to the names of the copies that they leave.
+const LEFTOVERS: [&str; 3] = [".rpm", ".dpkg-", ".ucf-"];
+/// Starts a line with which the `adopt` command marks a secret.
+const SECRET: &str = "secret: ";
+
+/// The files to add to `default`, with the lists of their permissions and warnings. `existing` is what the working
+/// copy has, which may leave some files to the node. Requires root.
+pub fn host_sources(service: &Service, existing: &Sources) -> Result<Sources, Message> {
+    let host = service.places.read_all()?;
+    let mut sources = select(service, &host, existing.local_files(service))?;
+    let mut permissions = BTreeMap::new();
+    for (name, entry) in &host {
+        let default = match sources.0.get(name) {
+            Some(source) => default_for(service, name, source).ok(),
+            None if sources.0.keys().any(|file| is_within(file, name)) => {
+                Some(Permissions::of_root(0o755))
+            }
+            None => continue,
+        };
+        if default != Some(entry.permissions) {
+            permissions.insert(name, entry.permissions);
+        }
+    }
+    add_permissions(service, &mut sources, &permissions);
+
+    // A dry run shows which warnings the files cause, and which others are generated from them.
+    let wanted = Wanted::new(service, &sources)?;
+    let plan = Plan::new(wanted, |_| false, Default::default(), Default::default(), host.clone());
+    let mut plans = [(service, plan)];
+    stage::run(&mut plans, &[Step::Prepare])?;
+    let [(_, plan)] = &plans;
+    for (name, entry) in &host {
+        if plan.generated.contains(name) && entry.permissions != plan.after[name].permissions {
+            permissions.insert(name, entry.permissions);
+        }
+    }
+    add_permissions(service, &mut sources, &permissions);
+
+    // A warning can quote its file.
+    let warnings = String::from_iter(plan.warnings.iter().map(|warning| format!("{warning}\n")));
+    let is_secret =
+        sources.0.iter().any(|(name, source)| source.is_secret && warnings.contains(name));
+    add_list(&mut sources, service.list_name("warnings"), warnings, is_secret);
+    Ok(sources)
+}
+
+fn select(
+    service: &Service,
+    host: &Files,
+    is_local: impl Fn(&str) -> bool,
+) -> Result<Sources, Message> {
+    let mut sources = Sources::default();
+    for (name, entry) in host {
+        let is_leftover =
+            LEFTOVERS.iter().any(|suffix| name[stem(name).len()..].starts_with(suffix));
+        if entry.is_directory()
+            || is_ignored(name)
+            || is_leftover
+            || is_local(name)
+            || name.ends_with(APPEND)
+        {
+            continue;
+        }
+        let path = service.places.path(name);
+        let has_acl = matches!(xattr::get(&path, "system.posix_acl_access"), Ok(Some(_)));
+        let (Content::File(content), false) = (&entry.content, has_acl) else {
+            let reason = if has_acl { "has an access control list" } else { "is a symbolic link" };
+            log_warning(format!("leaving {} on this node, because it {reason}", path.display()));
+            continue;
+        };
+        let mut on_the_way = host.iter().filter(|(other, _)| is_within(name, other));
+        let is_closed = on_the_way.any(|(_, entry)| entry.permissions.mode & 0o005 == 0);
+        let is_secret = is_closed || contains_private_key(&content.0) || has_password(&content.0);
+        let is_executable = entry.permissions.mode & 0o100 != 0;
+        sources
+            .0
+            .insert(name.clone(), Source { content: content.clone(), is_secret, is_executable });
+    }
+    if !service.has(Step::Adopt) {
+        return Ok(sources);
+    }
+
+    let names = String::from_iter(sources.0.keys().map(|name| format!("{name}\n")));
+    let (output, warnings) = service.run_in(Step::Adopt, Path::new("/"), &names)?;
+    lines(&warnings).for_each(log_warning);
+    let mut selected = Sources::default();
+    for line in output.lines() {
+        if let Some((name, mut source)) = sources.0.remove_entry(line.trim_start_matches(SECRET)) {
+            source.is_secret |= line.starts_with(SECRET);
+            selected.0.insert(name, source);
+        }
+    }
+    Ok(selected)
+}
+
+/// Whether a line sets an option such as `password`, `sql_passwd` or `bind_pw`.
+fn has_password(content: &[u8]) -> bool {
+    lines(&String::from_utf8_lossy(content)).any(|line| {
+        let (key, _) = line.split_once(['=', ':']).unwrap_or_default();
+        let key = key.trim().to_ascii_lowercase();
+        !key.contains(' ') && ["password", "passwd", "_pw"].iter().any(|end| key.ends_with(end))
+    })
+}
+
+fn add_permissions(
+    service: &Service,
+    sources: &mut Sources,
+    listed: &BTreeMap<&String, Permissions>,
+) {
+    let is_secret = |name| sources.0.get(name).is_some_and(|source: &Source| source.is_secret);
+    let mut text = String::new();
+    for (name, permissions) in listed {
+        let is_exposed =
+            permissions.is_open_to_all() && (is_secret(name.as_str()) || is_secret(stem(name)));
+        text += &format!("{permissions} {name}{}\n", if is_exposed { WORLD_READABLE } else { "" });
+    }
+    add_list(sources, service.list_name("permissions"), text, false);
+}
+
+fn add_list(sources: &mut Sources, name: String, text: String, is_secret: bool) {
+    if !text.is_empty() {
+        sources
+            .0
+            .insert(name, Source { content: Bytes(text.into()), is_secret, is_executable: false });
+    }
+}

@@ -1,0 +1,279 @@
+//! Reads and writes files as root, in directories that other users may own.
+//!
+//! Such a user can replace any entry with a symbolic link at any moment. So each directory is opened without following
+//! links, and its entries are reached through its descriptor.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Read, Write};
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown, lchown, symlink};
+use std::path::{Path, PathBuf};
+
+use data_encoding::BASE64;
+use ecconfigd_base::files::{if_present, is_controlled_by_root};
+use ecconfigd_base::message::Message;
+use nix::libc::{O_DIRECTORY, O_NOFOLLOW, O_NONBLOCK};
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+use tempfile::{Builder, TempPath};
+
+use crate::permissions::Permissions;
+
+/// The files of one service are held in memory.
+const MAX_SIZE: u64 = 1 << 30;
+
+/// The content of a file, which JSON stores in Base64.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
+pub struct Bytes(pub Vec<u8>);
+
+impl From<Bytes> for String {
+    fn from(bytes: Bytes) -> Self {
+        BASE64.encode(&bytes.0)
+    }
+}
+
+impl TryFrom<String> for Bytes {
+    type Error = data_encoding::DecodeError;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        BASE64.decode(text.as_bytes()).map(Self)
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Content {
+    Directory,
+    File(Bytes),
+    Link(PathBuf),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Entry {
+    pub content: Content,
+    pub permissions: Permissions,
+}
+
+/// Entries by name, such as `postfix/main.cf`.
+pub type Files = BTreeMap<String, Entry>;
+
+impl Entry {
+    pub fn is_directory(&self) -> bool {
+        self.content == Content::Directory
+    }
+
+    /// Differs if the content, the owner or the mode does.
+    pub fn digest(&self) -> String {
+        let hash = Sha256::new().chain_update(format!("{:?}", self.permissions));
+        let hash = match &self.content {
+            Content::File(bytes) => hash.chain_update("File").chain_update(&bytes.0),
+            other => hash.chain_update(format!("{other:?}")),
+        };
+        BASE64.encode(&hash.finalize())
+    }
+}
+
+/// The path that the first part of each name stands for.
+#[derive(Debug, Default)]
+pub struct Places(pub BTreeMap<String, PathBuf>);
+
+/// A complete file next to its destination. Dropping it deletes it.
+pub struct NewFile {
+    // Dropped before the directory, through which it is reached.
+    temporary: TempPath,
+    directory: File,
+    path: PathBuf,
+}
+
+impl NewFile {
+    pub fn commit(self) -> Result<(), Message> {
+        let name = self.path.file_name().unwrap_or_default();
+        let renamed = self.temporary.persist(inside(&self.directory).join(name));
+        let synced = renamed.map_err(io::Error::from).and_then(|()| self.directory.sync_all());
+        synced.map_err(file_error("replace", &self.path))
+    }
+}
+
+impl Places {
+    /// Whether `name` leads to one of the places.
+    pub fn has(&self, name: &str) -> bool {
+        self.0.contains_key(name.split('/').next().unwrap_or_default())
+    }
+
+    /// The path of a name that these places [have](Self::has).
+    pub fn path(&self, name: &str) -> PathBuf {
+        let (top, rest) = name.split_once('/').unwrap_or((name, ""));
+        self.0[top].join(rest).components().collect()
+    }
+
+    /// Opens `directory`, which is on the way to `name`. Follows only the links that root controls, and only as far
+    /// as the place itself.
+    fn open(&self, name: &str, directory: &Path, creates: bool) -> io::Result<File> {
+        let place = &self.0[name.split('/').next().unwrap_or_default()];
+        let is_safe = |path: &&Path| {
+            directory.starts_with(path)
+                && path.is_dir()
+                && is_controlled_by_root(path).unwrap_or(false)
+        };
+        let start = place.ancestors().find(is_safe).unwrap_or(Path::new("/"));
+        let mut opened = File::open(start)?;
+        for part in directory.strip_prefix(start).map_err(io::Error::other)? {
+            let next = inside(&opened).join(part);
+            let is_new = creates && next.symlink_metadata().is_err();
+            if is_new {
+                fs::create_dir(&next)?;
+            }
+            opened =
+                File::options().read(true).custom_flags(O_DIRECTORY | O_NOFOLLOW).open(next)?;
+            if is_new {
+                opened.set_permissions(fs::Permissions::from_mode(0o755))?;
+            }
+        }
+        Ok(opened)
+    }
+
+    /// Calls `action` with a path to `name` in which only the last part can be a link.
+    fn at<T>(&self, name: &str, action: impl Fn(&Path) -> io::Result<T>) -> io::Result<T> {
+        let path = self.path(name);
+        let directory = self.open(name, path.parent().unwrap_or(&path), false)?;
+        action(&inside(&directory).join(path.file_name().unwrap_or_default()))
+    }
+
+    /// `None` if it is missing, or is a socket or the like.
+    pub fn read(&self, name: &str) -> Result<Option<Entry>, Message> {
+        let path = self.path(name);
+        let entry = match self.open(name, &path, false) {
+            Ok(directory) => read_entry(&inside(&directory).join(".")),
+            Err(_) => self.at(name, read_entry),
+        };
+        Ok(if_present(entry).map_err(file_error("read", &path))?.flatten())
+    }
+
+    pub fn read_all(&self) -> Result<Files, Message> {
+        let mut files = Files::new();
+        let mut names = Vec::from_iter(self.0.keys().cloned());
+        let mut size = 0;
+        while let Some(name) = names.pop() {
+            let Some(entry) = self.read(&name)? else { continue };
+            let path = self.path(&name);
+            if let Content::File(bytes) = &entry.content {
+                size += bytes.0.len() as u64;
+            } else if entry.is_directory() {
+                names.extend(self.list(&name).map_err(file_error("read", &path))?);
+            }
+            if size > MAX_SIZE {
+                return Err(
+                    format!("the files are larger than 1 GiB, with {}", path.display()).into()
+                );
+            }
+            files.insert(name, entry);
+        }
+        Ok(files)
+    }
+
+    fn list(&self, name: &str) -> io::Result<Vec<String>> {
+        let directory = self.open(name, &self.path(name), false)?;
+        let mut names = Vec::new();
+        for entry in fs::read_dir(inside(&directory))? {
+            names.extend(entry?.file_name().to_str().map(|file| format!("{name}/{file}")));
+        }
+        Ok(names)
+    }
+
+    /// Writes an entry, and creates the directories that lead to it. Only a directory takes effect at once.
+    pub fn write(&self, name: &str, entry: &Entry) -> Result<Option<NewFile>, Message> {
+        let path = self.path(name);
+        let Permissions { mode, user, group } = entry.permissions;
+        let apply = |file: &File| {
+            fchown(file, Some(user), Some(group))?;
+            file.set_permissions(fs::Permissions::from_mode(mode))?;
+            file.sync_all()
+        };
+        let write = || {
+            if entry.is_directory() {
+                return apply(&self.open(name, &path, true)?).map(|()| None);
+            }
+            let directory = self.open(name, path.parent().unwrap_or(&path), true)?;
+            let new = Builder::new().prefix(".eccfg-").make_in(inside(&directory), |new| {
+                if let Content::Link(target) = &entry.content {
+                    symlink(target, new)?;
+                    return lchown(new, Some(user), Some(group)).map(|()| None);
+                }
+                File::options().write(true).create_new(true).mode(0o600).open(new).map(Some)
+            })?;
+            let (file, temporary) = new.into_parts();
+            if let (Some(mut file), Content::File(bytes)) = (file, &entry.content) {
+                file.write_all(&bytes.0)?;
+                apply(&file)?;
+            }
+            Ok(Some(NewFile { temporary, directory, path: path.clone() }))
+        };
+        write().map_err(file_error("write", &path))
+    }
+
+    pub fn remove(&self, name: &str) -> Result<(), Message> {
+        let removed = if_present(self.at(name, |path| fs::remove_file(path)));
+        removed.map(drop).map_err(file_error("remove", &self.path(name)))
+    }
+}
+
+/// A path to an open directory, whatever has happened to its name.
+fn inside(directory: &File) -> PathBuf {
+    PathBuf::from(format!("/proc/self/fd/{}", directory.as_raw_fd()))
+}
+
+fn read_entry(path: &Path) -> io::Result<Option<Entry>> {
+    let mut metadata = fs::symlink_metadata(path)?;
+    let content = if metadata.is_symlink() {
+        Content::Link(fs::read_link(path)?)
+    } else if metadata.is_dir() {
+        Content::Directory
+    } else if metadata.is_file() {
+        let file = File::options().read(true).custom_flags(O_NOFOLLOW | O_NONBLOCK).open(path)?;
+        // The content must keep its own owner and mode, even if the name has just been given to another file.
+        metadata = file.metadata()?;
+        if metadata.len() > MAX_SIZE {
+            return Err(ErrorKind::FileTooLarge.into());
+        }
+        let mut bytes = Vec::new();
+        file.take(metadata.len()).read_to_end(&mut bytes)?;
+        Content::File(Bytes(bytes))
+    } else {
+        return Ok(None);
+    };
+    let permissions =
+        Permissions { mode: metadata.mode() & 0o7777, user: metadata.uid(), group: metadata.gid() };
+    Ok(Some(Entry { content, permissions }))
+}
+
+pub fn file_error(action: &str, path: &Path) -> impl FnOnce(io::Error) -> Message {
+    move |error| Message::new(format!("cannot {action} {}", path.display())).because(error)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn links_below_a_place_are_never_followed() {
+        let root = tempfile::tempdir().unwrap();
+        let (place, outside) = (root.path().join("mail"), root.path().join("outside"));
+        fs::create_dir_all(&place).unwrap();
+        fs::create_dir_all(&outside).unwrap();
+        fs::write(outside.join("file"), "outside").unwrap();
+        symlink(&outside, place.join("directory")).unwrap();
+        symlink(outside.join("file"), place.join("link")).unwrap();
+        let places = Places([("mail".to_owned(), place.clone())].into());
+        let files = places.read_all().unwrap();
+        assert_eq!(Vec::from_iter(files.keys()), ["mail", "mail/directory", "mail/link"]);
+
+        let file = Entry { content: Content::File(Bytes(b"new".into())), ..files["mail"].clone() };
+        assert!(places.write("mail/directory/file", &file).is_err());
+        assert!(places.write("mail/directory", &files["mail"]).is_err());
+        assert!(places.remove("mail/directory/file").is_err());
+        places.write("mail/link", &file).unwrap().unwrap().commit().unwrap();
+        assert_eq!(fs::read(place.join("link")).unwrap(), b"new");
+        assert_eq!(fs::read(outside.join("file")).unwrap(), b"outside");
+    }
+}

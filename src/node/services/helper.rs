@@ -1,0 +1,154 @@
+//! What root does for a request of the node.
+
+use std::fs::File;
+
+use ecconfigd_base::layout::Layout;
+use ecconfigd_base::message::{Message, ToMessage};
+use ecconfigd_base::service_files::is_ignored;
+use serde::{Deserialize, Serialize};
+
+use crate::files::file_error;
+use crate::install::{OWN_FILES, RECORD, drift, install, load, store};
+use crate::plan::{OwnFiles, Plan, Record, Wanted};
+use crate::service::{Service, Step};
+use crate::sources::Sources;
+use crate::stage;
+
+/// The size of a [`Request`] as JSON, in bytes.
+pub const MAX_REQUEST: u64 = 512 << 20;
+const MAX_LISTED_WARNINGS: usize = 10;
+
+/// A request to the privileged helper. The sender is not trusted.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Request {
+    /// The command to run for each service.
+    pub step: Step,
+    /// The files, for a step that checks or loads them.
+    pub sources: Sources,
+}
+
+/// Carries out a request for all adopted services, and returns the text to print.
+pub fn serve(layout: &Layout, request: &Request) -> Result<String, Message> {
+    let services = Service::adopted(layout)?;
+    let Request { step, sources } = request;
+    let is_invalid = |name: &&String| {
+        is_ignored(name) || name.split('/').any(str::is_empty) || name.contains(char::is_control)
+    };
+    if let Some(name) = sources.0.keys().find(is_invalid) {
+        return Err(format!("invalid file name {name:?}").into());
+    }
+    match step {
+        Step::Adopt | Step::Prepare => Err(format!("the helper has no action {step}").into()),
+        Step::Check | Step::Reload | Step::Restart => {
+            // The node may have given up on an earlier request that is still running.
+            let directory = layout.adopted_services();
+            let lock = File::open(&directory).and_then(|lock| lock.lock().map(|()| lock));
+            let _lock = lock.map_err(file_error("lock", &directory))?;
+            match step {
+                Step::Check => check(&services, sources)?,
+                _ => load_all(&services, sources, *step == Step::Restart)?,
+            }
+            Ok(String::new())
+        }
+        Step::Test => test(&services),
+        Step::Listeners => services.iter().map(|service| service.run(*step)).collect(),
+        // The counters of two services would count the same mail twice.
+        Step::Metrics => services
+            .iter()
+            .filter(|service| service.has(*step))
+            .take(1)
+            .map(|service| service.run(*step))
+            .collect(),
+    }
+}
+
+/// Plans the installation for each service whose files differ from the host's.
+fn plan<'a>(
+    services: &'a [Service],
+    sources: &Sources,
+) -> Result<Vec<(&'a Service, Plan)>, Message> {
+    let mut plans = Vec::new();
+    for service in services {
+        let wanted = Wanted::new(service, sources)?;
+        let mut record: Record = load(service, RECORD)?;
+        // Root may have taken a place out of the description.
+        record.installed.retain(|name, _| service.places.has(name));
+        if record.needs_load
+            || record.wanted != wanted.digests()
+            || !drift(service, &record).is_empty()
+        {
+            let mut own: OwnFiles = load(service, OWN_FILES)?;
+            own.retain(|name, _| service.places.has(name));
+            let host = service.places.read_all()?;
+            plans.push((
+                service,
+                Plan::new(wanted, sources.local_files(service), record, own, host),
+            ));
+        }
+    }
+    Ok(plans)
+}
+
+fn check(services: &[Service], sources: &Sources) -> Result<(), Message> {
+    let mut plans = plan(services, sources)?;
+    stage::run(&mut plans, &[Step::Prepare, Step::Check])?;
+    for (service, plan) in &plans {
+        // Only the first snapshot may do that, because the host's own files may be a distribution's defaults.
+        if plan.wanted.files.is_empty() && !plan.record.installed.is_empty() {
+            let name = &service.name;
+            return Err(Message::new(format!("all files of {name} have been deleted")).hint(
+                format!(
+                    "to stop managing it, run `rm /etc/eccfg/services/{name}.conf` on each node"
+                ),
+            ));
+        }
+        let list = service.list_name("warnings");
+        let warnings = plan.new_warnings(&sources.text(&list));
+        if !warnings.is_empty() {
+            return Err(Message::new(format!("the files of {} cause new warnings", service.name))
+                .quote(warnings.into_iter().take(MAX_LISTED_WARNINGS))
+                .hint(format!("to accept a warning, add its text to default/{list}")));
+        }
+    }
+    services
+        .iter()
+        .filter(|service| !service.has_files())
+        .try_for_each(|service| service.run(Step::Check).map(drop))
+}
+
+/// Installs the files of all services before any of them loads its own.
+fn load_all(services: &[Service], sources: &Sources, may_restart: bool) -> Result<(), Message> {
+    let mut plans = plan(services, sources)?;
+    stage::run(&mut plans, &[Step::Prepare])?;
+    plans.iter().try_for_each(|(service, plan)| install(service, plan))?;
+    // One failure must not keep the other services from their files, which may be those of a revert.
+    let results = Vec::from_iter(services.iter().map(|service| load_one(service, may_restart)));
+    let failures = results.into_iter().filter_map(Result::err);
+    failures.reduce(|first, next| first.detail(next.to_cause())).map_or(Ok(()), Err)
+}
+
+fn load_one(service: &Service, may_restart: bool) -> Result<(), Message> {
+    let record: Record = load(service, RECORD)?;
+    let is_working = || service.has(Step::Test) && service.run(Step::Test).is_ok();
+    if may_restart && service.has(Step::Restart) && (record.needs_load || !is_working()) {
+        service.run(Step::Restart)?;
+    } else if record.needs_load || !service.has_files() {
+        service.run(Step::Reload)?;
+    }
+    if record.needs_load {
+        store(service, RECORD, &Record { needs_load: false, ..record })?;
+    }
+    Ok(())
+}
+
+/// Prints drift in the format of `ECCFG_HEALTH`.
+fn test(services: &[Service]) -> Result<String, Message> {
+    let mut output = String::new();
+    for service in services {
+        service.run(Step::Test)?;
+        for path in drift(service, &load(service, RECORD)?) {
+            output += &format!("drift: {}\n", path.display());
+        }
+    }
+    Ok(output)
+}

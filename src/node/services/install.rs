@@ -1,0 +1,91 @@
+//! Carries out a plan on the host, and stores what has been installed.
+
+use std::fs;
+use std::path::PathBuf;
+
+use ecconfigd_base::files::{self, if_present};
+use ecconfigd_base::message::{Message, log_warning};
+use ecconfigd_base::time::unix_now;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::files::{NewFile, Places, file_error};
+use crate::plan::{OwnFiles, Plan, Record};
+use crate::service::Service;
+
+pub const RECORD: &str = "installed.json";
+/// Apart from the record, because every health check reads that.
+pub const OWN_FILES: &str = "own-files.json";
+
+/// Reads a file of the service's state, which is missing before the first installation.
+pub fn load<T: DeserializeOwned + Default>(service: &Service, name: &str) -> Result<T, Message> {
+    let file = service.state.join(name);
+    let read = || Ok(serde_json::from_slice(&fs::read(&file)?)?);
+    Ok(if_present(read()).map_err(file_error("read", &file))?.unwrap_or_default())
+}
+
+pub fn store(service: &Service, name: &str, value: &impl Serialize) -> Result<(), Message> {
+    let file = service.state.join(name);
+    let write = || files::replace(&file, &serde_json::to_vec(value)?, 0o600, None);
+    service.create_state()?;
+    write().map_err(file_error("write", &file))
+}
+
+/// The installed files that somebody has changed or deleted.
+pub fn drift(service: &Service, record: &Record) -> Vec<PathBuf> {
+    let installed = record.installed.iter().filter(|(name, _)| service.places.has(name));
+    let changed = installed.filter(|(name, digest)| match digest {
+        Some(digest) => {
+            !matches!(service.places.read(name), Ok(Some(entry)) if entry.digest() == *digest)
+        }
+        None => !service.places.path(name).exists(),
+    });
+    changed.map(|(name, _)| service.places.path(name)).collect()
+}
+
+/// Replaces no file until all are written, so that a full disk leaves the old ones intact.
+pub fn install(service: &Service, plan: &Plan) -> Result<(), Message> {
+    let (record, own) = plan.outcome();
+    // After a crash, either version of each file may be in place.
+    let mut intent = Record { wanted: Default::default(), ..record.clone() };
+    intent.installed.extend(plan.record.installed.clone());
+    let all_own = OwnFiles::from_iter(own.clone().into_iter().chain(plan.own.clone()));
+    save_overwritten(service, plan)?;
+    store(service, OWN_FILES, &all_own)?;
+    store(service, RECORD, &intent)?;
+
+    // A directory may be all that protects its files, so one from the repository comes first, and any other last.
+    let changed = plan.after.iter().filter(|(name, entry)| {
+        // Postfix warns about a compiled table that is older than its source.
+        plan.before.get(*name) != Some(entry) || plan.generated.contains(*name)
+    });
+    let (last, first): (Vec<_>, Vec<_>) = changed
+        .partition(|(name, entry)| entry.is_directory() && !plan.wanted.files.contains_key(*name));
+    let mut new_files = Vec::new();
+    for (name, entry) in first {
+        new_files.extend(service.places.write(name, entry)?);
+    }
+    new_files.into_iter().try_for_each(NewFile::commit)?;
+    for name in plan.before.keys().filter(|name| !plan.after.contains_key(*name)) {
+        service.places.remove(name)?;
+    }
+    for (name, entry) in last {
+        service.places.write(name, entry)?;
+    }
+
+    store(service, RECORD, &record)?;
+    store(service, OWN_FILES, &own)
+}
+
+fn save_overwritten(service: &Service, plan: &Plan) -> Result<(), Message> {
+    let directory = service.state.join(format!("saved/{}-{}", unix_now(), std::process::id()));
+    let saved =
+        Places(service.places.0.keys().map(|top| (top.clone(), directory.join(top))).collect());
+    service.create_state()?;
+    for (name, entry) in plan.overwritten() {
+        saved.write(name, entry)?.map(NewFile::commit).transpose()?;
+        let (path, copy) = (service.places.path(name), saved.path(name));
+        log_warning(format!("replacing {}, which is saved as {}", path.display(), copy.display()));
+    }
+    Ok(())
+}
