@@ -402,7 +402,7 @@ stanza! {
             choices: &[("yes", true), ("no", false)],
             default: false,
         },
-        /// Up to 8 recipients that the mail server must accept.
+        /// Up to 8 recipients that the mail server must accept on port 25, or on the port that takes its place.
         "accept" => accept: Arc<[String]> = RECIPIENTS,
         /// Up to 8 recipients that it must reject, permanently or temporarily.
         "reject" => reject: Arc<[String]> = RECIPIENTS,

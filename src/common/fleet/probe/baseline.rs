@@ -9,13 +9,11 @@ use std::time::Duration;
 use ecconfigd_api::{ProbeRules, SmtpListener};
 use serde::{Deserialize, Serialize};
 
-use super::target::{is_internal, listener_at, reachable, targets};
+use super::target::{SMTP_PORT, inbound_port, is_internal, listener_at, reachable, targets};
 use super::{CheckOutcome, CheckResult, MIN_REPLY_TIMEOUT, ProbeCheck, ProbeRound, ProbeTarget};
 
 /// A reply may take this many times as long as the slowest one of the baseline.
 const SLOWDOWN: u32 = 3;
-/// Other mail servers deliver only to this port, so no other can stand in for it.
-const SMTP_PORT: u16 = 25;
 
 /// The checks that passed before a change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -72,8 +70,15 @@ impl ProbeBaseline {
         self.public = endpoints.filter(|endpoint| !endpoint.ip().is_loopback()).collect();
     }
 
-    /// Whether this check is part of the baseline.
+    /// Whether this result counts against a change: its check is part of the baseline, and it is not the permanent
+    /// rejection with which any port but that for inbound mail may demand a login.
     pub fn covers(&self, result: &CheckResult) -> bool {
+        if matches!(result.check, ProbeCheck::Accept(_))
+            && result.cause().is_some_and(|reply| reply.starts_with('5'))
+            && inbound_port(&self.targets, &result.check) != Some(result.endpoint.port())
+        {
+            return false;
+        }
         let mut targets = self.targets.iter();
         targets.any(|target| {
             target.endpoint == result.endpoint && target.checks.contains(&result.check)
@@ -299,6 +304,30 @@ mod tests {
         };
         assert_eq!(after(true), [Greeting, relay.clone(), relay.clone()]);
         assert_eq!(after(false), [Greeting], "the source may relay anyway");
+    }
+
+    #[test]
+    fn only_the_port_for_inbound_mail_must_accept_mail_without_a_login() {
+        let rules = rules(r#"accept = ( "a@b" )"#);
+        for (ports, reply, expected) in [
+            (&[2525, 25, 587][..], "554 no", &[25][..]),
+            (&[587, 4025, 2587], "530 log in", &[4025]),
+            (&[587], "554 no", &[587]),
+            (&[25, 587], "451 filter is down", &[25, 587]),
+        ] {
+            let listeners: String = ports.iter().map(|port| format!("0.0.0.0:{port}\n")).collect();
+            let targets = targets(&rules, &parse_listeners(&listeners).unwrap());
+            let baseline = ProbeBaseline { targets, ..baseline("", &round(&[])) };
+            let mut covered = ports.to_vec();
+            covered.retain(|port| {
+                baseline.covers(&CheckResult {
+                    endpoint: ([127, 0, 0, 1], *port).into(),
+                    check: Accept("a@b".into()),
+                    outcome: CheckOutcome::Failed(reply.into()),
+                })
+            });
+            assert_eq!(covered, expected, "{ports:?}");
+        }
     }
 
     #[test]

@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::ServerCertificate;
 
+/// Other mail servers deliver only to this port, so no other can stand in for it.
+pub(super) const SMTP_PORT: u16 = 25;
 /// The port for submission over implicit TLS (RFC 8314).
 const SUBMISSIONS_PORT: u16 = 465;
 
@@ -73,6 +75,13 @@ pub fn targets(rules: &ProbeRules, listeners: &[SmtpListener]) -> Vec<ProbeTarge
         targets.push(target);
     }
     targets
+}
+
+/// The port for inbound mail among the targets that have `check`: 25, or else the first that is not for submission.
+pub(super) fn inbound_port(targets: &[ProbeTarget], check: &ProbeCheck) -> Option<u16> {
+    let targets = targets.iter().filter(|target| target.checks.contains(check));
+    let ports = targets.map(|target| target.endpoint.port());
+    ports.min_by_key(|port| (*port != SMTP_PORT, matches!(*port, 587 | SUBMISSIONS_PORT)))
 }
 
 /// Whether other hosts can reach the mail server, but not this listener. It is meant to relay, as for a content filter.
