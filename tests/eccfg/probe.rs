@@ -20,7 +20,7 @@ struct Site {
 
 impl Site {
     /// `settings` are in effect, and `a.conf` has the replies `250 550`: to `in@example.com` and to other recipients.
-    /// Any text after them is advertised as an extension.
+    /// Any text after them is advertised as an extension. With `OPEN`, the mail server relays.
     fn new(settings: &str) -> Self {
         let server = Server::start();
         let clone = server.git().clone_of("default");
@@ -38,6 +38,13 @@ impl Site {
             for line in BufReader::new(stream.try_clone()?).lines() {
                 let code = match line? {
                     line if line == "RCPT TO:<in@example.com>" => &replies[..3],
+                    line if line.contains("<eccfg-probe@") => {
+                        if replies.ends_with(b"OPEN") {
+                            &b"250"[..]
+                        } else {
+                            b"554 No relaying"
+                        }
+                    }
                     line if line.starts_with("RCPT") => &replies[4..7],
                     line if line.starts_with("EHLO") => &[b"250-hi\r\n250", &replies[7..]].concat(),
                     _ => b"250",
@@ -84,6 +91,32 @@ fn open_relay_is_reverted_unless_the_check_is_removed() {
     site.server.git().clone_of("global").push_file("ecconfigd.conf", "probe { }");
     assert!(site.eccfg(&["pull", "--retry"]).output().unwrap().status.success());
     assert_eq!(site.loaded(), "250 250");
+}
+
+#[test]
+fn empty_stanza_reverts_an_open_relay() {
+    let site = Site::new("probe { }");
+    let _peer = HealthyPeer::of(&site.server);
+    assert!(site.update("250 551", &[]).0);
+    assert!(!text(&site.eccfg(&["doctor"]).output().unwrap()).contains("relay"));
+    let (is_kept, printed) = site.update("250 551 OPEN", &[]);
+    assert!(!is_kept && printed.contains("open relay"), "{printed}");
+}
+
+#[test]
+fn node_that_is_trusted_from_its_first_release_is_not_failing_and_doctor_lists_the_gap() {
+    let site = Site::new("probe { }");
+    let _peer = HealthyPeer::of(&site.server);
+    for replies in ["250 550 OPEN", "250 551 OPEN"] {
+        let (is_kept, printed) = site.update(replies, &[]);
+        assert!(is_kept && !printed.contains("probe"), "{printed}");
+    }
+    assert!(!site.node.node_details().contains("SMTP probe"));
+    let printed = text(&site.eccfg(&["doctor"]).output().unwrap());
+    assert!(
+        printed.contains("passed   probe:") && printed.contains("off      relay:"),
+        "{printed}"
+    );
 }
 
 #[test]

@@ -404,7 +404,7 @@ stanza! {
         },
         /// Up to 8 recipients that the mail server must accept on port 25, or on the port that takes its place.
         "accept" => accept: Arc<[String]> = RECIPIENTS,
-        /// Up to 8 recipients that it must reject, permanently or temporarily.
+        /// Up to 8 recipients that it must reject, permanently or temporarily. Relaying is checked even without them.
         "reject" => reject: Arc<[String]> = RECIPIENTS,
     }
 }

@@ -101,7 +101,7 @@ fn healthy_node_passes_and_is_left_untouched() {
     let settings = "rollout { waves = ( \"50%\" ) gates = enforce }\nprobe { }\n";
     server.git().clone_of("global").push_file("ecconfigd.conf", settings);
     succeeds(node.run("pull"));
-    assert_eq!(protections_off(), ["restart"]);
+    assert_eq!(protections_off(), ["relay", "restart"], "the simulator accepts every recipient");
 
     let mut late = Command::new("faketime");
     late.args(["-f", "+10m", ECCFG, "--root"]).arg(&node.machine.root).arg("doctor");

@@ -1,7 +1,7 @@
 //! What worked before a change, and is still meant to work after it.
 //!
 //! A *target* is one SMTP session: an endpoint and the checks to run there. The *rules* are the `probe` stanza of the
-//! settings. A *relay check* (`Reject`) verifies that a recipient is not accepted.
+//! settings. A *relay check* (`Reject` or `Relay`) verifies that a recipient is not accepted.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -25,11 +25,9 @@ pub struct ProbeBaseline {
     /// Whether the site's own probe command passed.
     pub has_command: bool,
     /// The listeners that other hosts could reach before the change.
-    #[serde(default)]
     public: Vec<SocketAddr>,
     /// A port for inbound mail that the new configuration keeps only on loopback addresses. No session from this node
     /// can show that.
-    #[serde(default)]
     pub hidden_port: Option<u16>,
     /// What they name is checked even if the new configuration drops it.
     rules: ProbeRules,
@@ -41,7 +39,9 @@ impl ProbeBaseline {
     pub fn new(rules: &ProbeRules, mut targets: Vec<ProbeTarget>, round: &ProbeRound) -> Self {
         let is_kept = |result: &&CheckResult| match result.outcome {
             CheckOutcome::Passed => true,
-            CheckOutcome::NotTested(_) => matches!(result.check, ProbeCheck::Reject(_)),
+            // A mail server that trusts all of the node's addresses will accept them once nothing else is in the way.
+            CheckOutcome::NotTested(_) if result.check == ProbeCheck::Relay => !round.is_trusted(),
+            CheckOutcome::NotTested(_) => result.check.expects_rejection(),
             CheckOutcome::Failed(_) => false,
         };
         for target in &mut targets {
@@ -68,6 +68,13 @@ impl ProbeBaseline {
     pub fn note_public(&mut self, listeners: &[SmtpListener]) {
         let endpoints = listeners.iter().map(|listener| listener.endpoint);
         self.public = endpoints.filter(|endpoint| !endpoint.ip().is_loopback()).collect();
+    }
+
+    /// Lets the change trust all of the node's addresses.
+    pub fn drop_relay_check(&mut self) {
+        for target in &mut self.targets {
+            target.checks.retain(|check| *check != ProbeCheck::Relay);
+        }
     }
 
     /// Whether this result counts against a change: its check is part of the baseline, and it is not the permanent
@@ -170,13 +177,12 @@ impl ProbeBaseline {
         let predecessor = before.iter().find(is_predecessor);
         // A closed port did not relay, so it must not begin to.
         new.checks.retain(|check| {
-            matches!(check, ProbeCheck::Reject(_))
-                && before.iter().any(|known| known.checks.contains(check))
+            check.expects_rejection() && before.iter().any(|known| known.checks.contains(check))
         });
         let Some(old) = predecessor else { return new };
 
         let mut checks = old.checks.clone();
-        checks.retain(|check| !matches!(check, ProbeCheck::Reject(_)));
+        checks.retain(|check| !check.expects_rejection());
         checks.append(&mut new.checks);
         // The mail server may treat another client address differently.
         let old_client = Some(old.endpoint.ip()).filter(|address| address.is_loopback());
@@ -231,7 +237,7 @@ fn is_same_service(one: SocketAddr, other: SocketAddr) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::ProbeCheck::{Accept, Auth, Greeting, Reject, StartTls};
+    use super::ProbeCheck::{Accept, Auth, Greeting, Reject, Relay, StartTls};
     use super::*;
     use crate::probe::parse_listeners;
     use crate::probe::tests::{round, rules};
@@ -272,6 +278,11 @@ mod tests {
         let mut before = round(&[(Greeting, true), (Reject("a@b".into()), true)]);
         before.results[1].outcome = CheckOutcome::NotTested("550 sender".into());
         assert!(baseline(r#"reject = ( "a@b" )"#, &before).covers(&before.results[1]));
+
+        before.results[1].check = Relay;
+        assert_eq!(checks(&baseline("", &before)), [Greeting, Relay]);
+        before.merge(round(&[(Relay, false)]));
+        assert_eq!(checks(&baseline("", &before)), [Greeting], "the node is trusted");
     }
 
     #[test]

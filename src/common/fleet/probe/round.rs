@@ -5,7 +5,8 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::{ProbeCheck, ServerCertificate};
+use super::target::inbound_port;
+use super::{ProbeCheck, ProbeTarget, ServerCertificate};
 
 /// How a check has ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,12 +20,16 @@ pub enum CheckOutcome {
 }
 
 impl ProbeCheck {
-    /// The outcome of an `Accept` or `Reject` check. `code` and `reply` are the response to RCPT if the session
+    /// The outcome of a check with a recipient. `code` and `reply` are the response to RCPT if the session
     /// `has_reached_rcpt`, and otherwise the rejection of MAIL.
     pub fn outcome(&self, code: u16, reply: &str, has_reached_rcpt: bool) -> CheckOutcome {
         let is_accepted = (200..300).contains(&code);
         match self {
-            Self::Reject(_) if is_accepted => CheckOutcome::Failed(reply.to_owned()),
+            Self::Reject(_) | Self::Relay if is_accepted => CheckOutcome::Failed(reply.to_owned()),
+            // Postfix, Momentum, Exim and Sendmail all have this word in their reply. Any other rule, such as one against
+            // unknown domains, may reject the probe although the relay is open.
+            Self::Relay if reply.to_ascii_lowercase().contains("relay") => CheckOutcome::Passed,
+            Self::Relay => CheckOutcome::NotTested(reply.to_owned()),
             // The sender or the EHLO name was rejected, not the recipient. Another client may still be able to relay.
             Self::Reject(_) if !has_reached_rcpt || is_about_helo(reply) => {
                 CheckOutcome::NotTested(reply.to_owned())
@@ -84,6 +89,7 @@ impl fmt::Display for CheckResult {
                 write!(f, "recipient {to} was accepted, but must be rejected")
             }
             ProbeCheck::Reject(to) => write!(f, "relaying to {to} not tested"),
+            ProbeCheck::Relay => write!(f, "open relay for all of this node's addresses"),
         }?;
         write!(f, ": {cause}")?;
         let lowercase = cause.to_ascii_lowercase();
@@ -119,6 +125,24 @@ impl ProbeRound {
         self.rejections += other.rejections;
     }
 
+    /// Whether some endpoint relays for all of the node's addresses.
+    pub(super) fn is_trusted(&self) -> bool {
+        self.results.iter().any(|result| result.check == ProbeCheck::Relay && result.has_failed())
+    }
+
+    /// What the administrator has to do before the probe can detect an open relay. `None` if it can.
+    pub fn relay_fix(&self, targets: &[ProbeTarget]) -> Option<String> {
+        if self.is_trusted() {
+            return Some("stop trusting 127.0.0.2, or another address of this node".to_owned());
+        }
+        let port = inbound_port(targets, &ProbeCheck::Relay);
+        let mut results = self.results.iter().filter(|result| result.check == ProbeCheck::Relay);
+        let Some(result) = results.find(|result| Some(result.endpoint.port()) == port) else {
+            return Some("let the probe connect to an IPv4 listener from 127.0.0.2".to_owned());
+        };
+        result.cause().map(|reply| format!("exempt the probe from the rule that replies: {reply}"))
+    }
+
     /// The checks that have failed or were not tested, as far as an administrator should look at them.
     ///
     /// A recipient that some endpoint accepts is left out, because a submission port accepts none without a login.
@@ -128,6 +152,7 @@ impl ProbeRound {
         };
         self.results.iter().filter(move |result| match result.check {
             ProbeCheck::Accept(_) => !has_passed_somewhere(&result.check),
+            ProbeCheck::Relay => false,
             _ => result.cause().is_some(),
         })
     }
@@ -136,9 +161,10 @@ impl ProbeRound {
 #[cfg(test)]
 mod tests {
     use super::CheckOutcome::{Failed, NotTested, Passed};
-    use super::ProbeCheck::{Accept, Greeting, Reject};
+    use super::ProbeCheck::{Accept, Greeting, Reject, Relay};
     use super::*;
-    use crate::probe::tests::round;
+    use crate::probe::tests::{round, rules};
+    use crate::probe::{parse_listeners, targets};
 
     #[test]
     fn temporary_error_is_neither_an_open_relay_nor_an_acceptance() {
@@ -156,6 +182,31 @@ mod tests {
         assert_eq!(relay.outcome(450, helo, true), NotTested(helo.into()));
         assert_eq!(relay.outcome(550, "550 no", false), NotTested("550 no".into()));
         assert_eq!(relay.outcome(554, "554 <helo@example.net>: Relay access denied", true), Passed);
+    }
+
+    #[test]
+    fn relaying_is_checked_only_if_the_port_for_inbound_mail_denies_it() {
+        let targets = targets(&rules(""), &parse_listeners("0.0.0.0:587\n0.0.0.0:25").unwrap());
+        let denied = "454 4.7.1 Relay access denied";
+        for (replies, expected) in [
+            (&["554 Access denied", denied][..], None),
+            (&["250 ok", denied], Some("stop")),
+            (&[denied, "450 Domain not found"], Some("exempt")),
+            (&[denied], Some("let")),
+        ] {
+            let mut round = ProbeRound::default();
+            for (target, reply) in targets.iter().zip(replies) {
+                let outcome = Relay.outcome(reply[..3].parse().unwrap(), reply, true);
+                round.results.push(CheckResult {
+                    endpoint: target.endpoint,
+                    check: Relay,
+                    outcome,
+                });
+            }
+            let fix = round.relay_fix(&targets);
+            assert_eq!(fix.as_ref().and_then(|fix| fix.split(' ').next()), expected, "{replies:?}");
+            assert_eq!(round.problems().count(), 0);
+        }
     }
 
     #[test]

@@ -48,6 +48,16 @@ pub enum ProbeCheck {
     Accept(String),
     /// This recipient is not accepted.
     Reject(String),
+    /// At least one of the node's addresses cannot send mail to an outside domain. Most sites trust some of them, and
+    /// some trust all, so a failure is a problem only if the check has passed before.
+    Relay,
+}
+
+impl ProbeCheck {
+    /// Whether the check fails if a recipient is accepted.
+    pub fn expects_rejection(&self) -> bool {
+        matches!(self, Self::Reject(_) | Self::Relay)
+    }
 }
 
 /// One session for each endpoint that the rules name, or for the mail server's listeners if they name none. A wildcard
@@ -70,7 +80,7 @@ pub fn targets(rules: &ProbeRules, listeners: &[SmtpListener]) -> Vec<ProbeTarge
         let may_relay = rules.endpoints.is_empty()
             && listener.is_some_and(|listener| is_internal(listener, listeners));
         if may_relay {
-            target.checks.retain(|check| !matches!(check, ProbeCheck::Reject(_)));
+            target.checks.retain(|check| !check.expects_rejection());
         }
         targets.push(target);
     }
@@ -124,6 +134,9 @@ impl ProbeTarget {
             // Rejections come last, because mail servers slow down after them.
             checks.extend(accept.map(ProbeCheck::Accept));
             checks.extend(reject.map(ProbeCheck::Reject));
+        }
+        if endpoint.is_ipv4() {
+            checks.push(ProbeCheck::Relay);
         }
         let helo = rules.helo.clone();
         let sender = rules.sender.clone();
@@ -189,7 +202,7 @@ fn parse_listener(line: &str) -> Option<SmtpListener> {
 
 #[cfg(test)]
 mod tests {
-    use super::ProbeCheck::{Reject, StartTls};
+    use super::ProbeCheck::{Reject, Relay, StartTls};
     use super::*;
     use crate::probe::tests::rules;
 
@@ -203,7 +216,7 @@ mod tests {
         let found = targets_of(options, "0.0.0.0:25\n127.0.0.1:25\n[::]:25");
         let endpoints = Vec::from_iter(found.iter().map(|target| target.endpoint.to_string()));
         assert_eq!(endpoints, ["127.0.0.1:25", "[::1]:25"]);
-        assert_eq!(found[0].checks, [StartTls, Reject("a@b".into())]);
+        assert_eq!(found[0].checks, [StartTls, Reject("a@b".into()), Relay]);
         assert_eq!(found[1].checks, [StartTls]);
     }
 

@@ -94,8 +94,12 @@ fn check_completeness(source: &CounterSource, reading: &CounterReading) -> Docto
     )
 }
 
-/// Runs the SMTP probe once, with the default rules if the settings have no `probe` stanza.
-pub fn check_probe(examination: &Examination<'_>) -> Result<DoctorResult, Error> {
+/// Runs the SMTP probe once, with the default rules if the settings have no `probe` stanza. Sets `relay_fix` if
+/// the probe cannot detect an open relay.
+pub fn check_probe(
+    examination: &Examination<'_>,
+    relay_fix: &mut Option<String>,
+) -> Result<DoctorResult, Error> {
     let check = DoctorCheck::Probe;
     let stanza = rules_for(&examination.settings, &examination.subcluster);
     let own = NodeProbe::of(examination.context)?;
@@ -103,8 +107,11 @@ pub fn check_probe(examination: &Examination<'_>) -> Result<DoctorResult, Error>
         return Ok(DoctorResult::unknown(check, "turned off on this node"));
     };
     let in_files = || Some(smtp_listeners(examination.site.as_ref()?.configuration()));
+    // Listeners that cannot be listed are not probed.
+    *relay_fix = Some("correct ECCFG_LISTENERS".to_owned());
     let listeners = installed_listeners(examination.context)?.or_else(in_files);
     let found = survey(examination.context, &rules, &listeners.unwrap_or_default());
+    *relay_fix = found.relay_fix.map(|fix| examination.masker.mask(&fix));
 
     let endpoints = counted(found.endpoints, "endpoint");
     Ok(if found.endpoints == 0 {

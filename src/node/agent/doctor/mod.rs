@@ -121,15 +121,16 @@ pub fn diagnose(context: Context<'_>, working_copy: Option<&WorkingCopy>) -> Dia
         add(DoctorCheck::Eval, Ok(values::check_eval(&examination, &running)));
     }
     let carries_mail = product == Product::MailServer;
+    let mut relay_fix = None;
     if carries_mail {
         add(DoctorCheck::Counters, Ok(mail::check_counters(&examination)));
-        add(DoctorCheck::Probe, mail::check_probe(&examination));
+        add(DoctorCheck::Probe, mail::check_probe(&examination, &mut relay_fix));
     }
     add(DoctorCheck::Commands, units::check_commands(&examination));
     if working_copy.is_some() && context.layout.has_systemd() {
         add(DoctorCheck::Updates, Ok(units::check_updates(&examination)));
     }
-    let disabled = protections::disabled(&examination, carries_mail);
+    let disabled = protections::disabled(&examination, carries_mail, relay_fix);
     Diagnosis { results, disabled, answers: examination.answers.into_inner() }
 }
 

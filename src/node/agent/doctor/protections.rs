@@ -38,8 +38,12 @@ pub fn shared_server_user(layout: &Layout) -> Option<DisabledProtection> {
 }
 
 /// The protections that are off on this node. `carries_mail` is false on the cluster manager, to which the
-/// counters, the probe and the restart do not apply.
-pub fn disabled(examination: &Examination<'_>, carries_mail: bool) -> Vec<DisabledProtection> {
+/// counters, the probe and the restart do not apply. `relay_fix` is set if the probe cannot detect an open relay.
+pub fn disabled(
+    examination: &Examination<'_>,
+    carries_mail: bool,
+    relay_fix: Option<String>,
+) -> Vec<DisabledProtection> {
     let Examination { context, settings, subcluster, site, .. } = examination;
     let context = *context;
     let rollout = settings.rollout.of(subcluster);
@@ -92,8 +96,10 @@ pub fn disabled(examination: &Examination<'_>, carries_mail: bool) -> Vec<Disabl
     let probe_consequence = "a change that closes a port or opens a relay is not reverted";
     if rules_for(settings, subcluster).is_none() {
         add("probe", probe_consequence, format!("add a `probe` stanza to {SETTINGS_FILE}"));
-    } else if NodeProbe::of(context).is_ok_and(|own| own == NodeProbe::Off) {
+    } else if NodeProbe::of(context).ok().is_none_or(|own| own == NodeProbe::Off) {
         add("probe", probe_consequence, "unset ECCFG_PROBE".to_owned());
+    } else if let Some(fix) = relay_fix {
+        add("relay", "a change that opens a relay may not be reverted", fix);
     }
     if matches!(restart_command(context), Ok(None)) {
         let fix =

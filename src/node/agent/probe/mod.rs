@@ -203,6 +203,8 @@ pub struct ProbeSurvey {
     pub failures: Vec<String>,
     /// Whether every failure is a timeout.
     pub is_only_silent: bool,
+    /// See [`ProbeRound::relay_fix`].
+    pub relay_fix: Option<String>,
 }
 
 /// Runs all checks once, and stores no result.
@@ -216,7 +218,8 @@ pub fn survey(context: Context<'_>, rules: &ProbeRules, listeners: &[SmtpListene
         failures.push(failure.last_line());
         is_only_silent = false;
     }
-    ProbeSurvey { endpoints: targets.len(), failures, is_only_silent }
+    let relay_fix = round.relay_fix(&targets);
+    ProbeSurvey { endpoints: targets.len(), failures, is_only_silent, relay_fix }
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! The probe's SMTP client. It connects only to this machine, and has no code that sends DATA.
 
 use std::io::{self, ErrorKind, Read, Write};
-use std::net::{IpAddr, SocketAddr, TcpStream};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream};
 use std::os::fd::AsRawFd;
 use std::panic::resume_unwind;
 use std::sync::Arc;
@@ -33,6 +33,10 @@ const MAX_SESSION: Duration = Duration::from_secs(40);
 /// The cause of a failure if no reply has arrived in time.
 pub const TIMED_OUT: &str = "timed out";
 const NOT_ADVERTISED: &str = "not advertised";
+/// A reserved domain that exists in the DNS. Replies quote the address, so it must not contain the word "relay".
+const OUTSIDE_RECIPIENT: &str = "eccfg-probe@example.net";
+/// Each address costs a session, and a node can have hundreds.
+const MAX_RELAY_SOURCES: usize = 4;
 
 /// Probes all targets in parallel, and waits up to `timeout` for each reply. Replies are redacted before they are
 /// shortened.
@@ -54,8 +58,51 @@ pub fn run_round(targets: &[ProbeTarget], timeout: Duration, redactor: &Redactor
     round
 }
 
-/// Probes one target. If the mail server rejects the host name in EHLO, repeats that with the address.
+/// Probes one target. The relay check has a session of its own for each source, until one is denied.
 fn run(target: &ProbeTarget, timeout: Duration, redactor: &Redactor) -> ProbeRound {
+    let mut session = target.clone();
+    session.checks.retain(|check| *check != ProbeCheck::Relay);
+    let mut round = run_session(&session, timeout, redactor);
+    // More sessions with a mail server that hangs would only delay the revert.
+    let is_stuck = round.results.iter().any(|result| result.cause() == Some(TIMED_OUT));
+    if is_stuck || !target.checks.contains(&ProbeCheck::Relay) {
+        return round;
+    }
+
+    session.checks = vec![ProbeCheck::Relay];
+    let mut best: Option<CheckResult> = None;
+    for source in relay_sources(target) {
+        session.source = Some(source);
+        let mut attempt = run_session(&session, timeout, redactor);
+        let result = attempt.results.drain(..).find(|result| result.check == ProbeCheck::Relay);
+        round.merge(attempt);
+        // The source without a reply may be the one that is not trusted, so the others prove nothing.
+        let Some(result) = result else { return round };
+        let is_denied = result.outcome == CheckOutcome::Passed;
+        // The check fails only if every source is accepted.
+        best = if result.has_failed() { best.or(Some(result)) } else { Some(result) };
+        if is_denied {
+            break;
+        }
+    }
+    round.results.extend(best);
+    round
+}
+
+/// The node's IPv4 addresses that may not be trusted. By default, Postfix trusts those of the interfaces but not
+/// 127.0.0.2. With Debian's main.cf or Momentum's sample configuration, it is the other way around.
+fn relay_sources(target: &ProbeTarget) -> Vec<IpAddr> {
+    let interfaces = getifaddrs().into_iter().flatten();
+    let own = interfaces.filter_map(|interface| Some(interface.address?.as_sockaddr_in()?.ip()));
+    let mut sources = Vec::from_iter(target.source);
+    sources.push(Ipv4Addr::new(127, 0, 0, 2).into());
+    sources.extend(own.filter(|address| !address.is_loopback()).map(IpAddr::V4));
+    sources.truncate(MAX_RELAY_SOURCES);
+    sources
+}
+
+/// Runs one session. If the mail server rejects the host name in EHLO, repeats that with the address.
+fn run_session(target: &ProbeTarget, timeout: Duration, redactor: &Redactor) -> ProbeRound {
     let run_as =
         |helo| Session { target, helo, timeout, redactor, round: ProbeRound::default() }.run();
     let host_name = gethostname().unwrap_or_default().to_string_lossy().into_owned();
@@ -184,7 +231,11 @@ impl<'a> Session<'a> {
         // All recipients share one MAIL FROM. If that fails, its reply stands in for theirs.
         let mut sender_reply = None;
         for check in &self.target.checks {
-            let (ProbeCheck::Accept(to) | ProbeCheck::Reject(to)) = check else { continue };
+            let to = match check {
+                ProbeCheck::Accept(to) | ProbeCheck::Reject(to) => to,
+                ProbeCheck::Relay => OUTSIDE_RECIPIENT,
+                _ => continue,
+            };
             let sender_reply = sender_reply.get_or_insert_with(|| {
                 client.send_address("MAIL FROM", self.target.sender.as_deref())
             });
@@ -200,7 +251,7 @@ impl<'a> Session<'a> {
                     self.note(check.clone(), outcome);
                 }
                 // Silence does not tell whether the mail server would relay.
-                Err(_) if matches!(check, ProbeCheck::Reject(_)) => {}
+                Err(_) if check.expects_rejection() => {}
                 Err(error) => self.note(check.clone(), CheckOutcome::Failed(describe(error))),
             }
         }
@@ -496,7 +547,11 @@ mod tests {
 
     fn targets(rules: &ProbeRules, endpoints: &[SocketAddr]) -> Vec<ProbeTarget> {
         let rules = ProbeRules { endpoints: endpoints.to_vec(), ..rules.clone() };
-        ecconfigd_fleet::probe::targets(&rules, &[])
+        let mut targets = ecconfigd_fleet::probe::targets(&rules, &[]);
+        for target in &mut targets {
+            target.checks.retain(|check| *check != ProbeCheck::Relay);
+        }
+        targets
     }
 
     fn problems(round: &ProbeRound) -> Vec<String> {
@@ -628,6 +683,31 @@ mod tests {
         assert!(
             certificate.is_self_signed && certificate.names.contains(&"mta1.example.com".into())
         );
+    }
+
+    #[test]
+    fn relay_check_fails_only_if_every_source_is_accepted() {
+        // The second of the sources gets `reply`, and all others are trusted.
+        let outcome = |reply: &'static str| {
+            let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+            let rules = ProbeRules { source: Some([127, 0, 0, 1].into()), ..rules() };
+            let mut targets = targets(&rules, &[listener.local_addr().unwrap()]);
+            targets[0].checks = vec![ProbeCheck::Relay];
+            thread::spawn(move || {
+                while let Ok((mut stream, peer)) = listener.accept() {
+                    let reply = if peer.ip().to_string() == "127.0.0.2" { reply } else { "250" };
+                    let _ = write!(stream, "220\r\n250\r\n250\r\n{reply}\r\n250\r\n221\r\n");
+                    let _ = stream.read_to_end(&mut Vec::new());
+                }
+            });
+            let results = run_round(&targets, TIMEOUT, &Redactor::default()).results;
+            results.into_iter().find(|result| result.check == ProbeCheck::Relay)
+        };
+        let outcome = |reply| outcome(reply).map(|result| result.outcome);
+        assert_eq!(outcome("550 relaying denied"), Some(CheckOutcome::Passed));
+        assert_eq!(outcome("450 later"), Some(CheckOutcome::NotTested("450 later".into())));
+        assert_eq!(outcome("250"), Some(CheckOutcome::Failed("250".into())));
+        assert_eq!(outcome("nonsense"), None);
     }
 
     #[test]

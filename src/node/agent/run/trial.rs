@@ -226,15 +226,14 @@ impl Run<'_> {
         let is_new_node = self.memory.snapshots().next().is_none();
         let may_hide = is_leaving || (is_new_node && self.update.mode.retries_rejected);
         let before = if current.is_earlier_configuration() { tree } else { current };
-        take_baseline(
-            context,
-            self.working_copy,
-            &rules,
-            before.release.id(),
-            tree.release.id(),
-            may_hide,
-        )
-        .map(Some)
+        let before = before.release.id();
+        let mut baseline =
+            take_baseline(context, self.working_copy, &rules, before, tree.release.id(), may_hide)?;
+        // The site may trust the node's network, although a distribution's default or the undone change does not.
+        if is_leaving || is_new_node {
+            baseline.drop_relay_check();
+        }
+        Ok(Some(baseline))
     }
 
     /// How long the mail server has to become healthy.
