@@ -120,6 +120,17 @@ fn node_that_is_trusted_from_its_first_release_is_not_failing_and_doctor_lists_t
 }
 
 #[test]
+fn doctor_does_not_mention_momentum_on_a_node_without_it() {
+    let site = Site::new("");
+    for reload in ["true", ""] {
+        let printed = text(&site.eccfg(&["doctor"]).env("ECCFG_RELOAD", reload).output().unwrap());
+        for word in ["console", "cluster.boot", "validate_config", "stats", "ecelerity.conf"] {
+            assert!(!printed.contains(word), "{word}: {printed}");
+        }
+    }
+}
+
+#[test]
 fn new_node_keeps_its_own_configuration_until_a_release_passes() {
     let mut site = Site::new(PROBE);
     let _peer = HealthyPeer::of(&site.server);

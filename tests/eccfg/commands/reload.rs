@@ -86,7 +86,7 @@ fn configured_command_must_exist_but_ec_console_is_optional() {
     for expects_warning in [true, false] {
         let output = pull(&server, &machine, None);
         assert_eq!(output.status.code(), Some(0), "{}", text(&output));
-        let has_warning = text(&output).contains("ec_console is not installed");
+        let has_warning = text(&output).contains("has no reload command");
         assert_eq!(has_warning, expects_warning, "only the first pull warns: {}", text(&output));
         machine.ok("nodes");
         assert_eq!(machine.node_states("nodes"), ["no-reload"]);
@@ -94,7 +94,7 @@ fn configured_command_must_exist_but_ec_console_is_optional() {
     assert_eq!(pull(&server, &machine, Some("true")).status.code(), Some(0));
     assert_eq!(machine.node_states("nodes"), ["ok"]);
     let output = pull(&server, &machine, Some(" "));
-    assert!(text(&output).contains("ec_console is not installed"), "{}", text(&output));
+    assert!(text(&output).contains("has no reload command"), "{}", text(&output));
 }
 
 #[test]

@@ -256,7 +256,7 @@ fn counters_come_from_the_http_api_and_never_from_the_console() {
     let settings = "rollout { waves = ( \"100%\" ) bake = 30 gates = report }\n";
     server.git().clone_of("global").push_file("ecconfigd.conf", settings);
     eventually("the node has no counters", || {
-        traffic()["error"] == "gates have no counters without /stats/summary or ECCFG_METRICS"
+        traffic()["error"] == "gates have no counters; run `eccfg doctor` on the node"
     });
     assert!(node.take("commands").iter().all(|command| command == RELOAD));
 }

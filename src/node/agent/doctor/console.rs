@@ -17,7 +17,6 @@ use crate::mail_server::confirm::health_command;
 use crate::mail_server::confirm::{HEALTH_TIMEOUT, HEALTH_VARIABLE};
 use crate::mail_server::console::{is_known_to_confirm, known_product, last_reload_answer};
 use crate::mail_server::duravip;
-use crate::mail_server::reload::{self, reload_command};
 use crate::mail_server::shell::{answer_of, has_succeeded};
 use crate::node::moment::oldest_start;
 
@@ -28,37 +27,22 @@ pub fn product_of(version: &Output) -> Option<Product> {
     version_line(&answer_of(version)).map(Product::of)
 }
 
-/// Tests that the console responds and identifies its program. `version` is its response to `version`, or `None` if
-/// it is not installed.
+/// Tests that the console responds and identifies its program. `version` is its response to `version`.
 pub fn check_console(
     examination: &Examination<'_>,
-    version: Option<&Result<Output, NoAnswer>>,
-) -> Result<DoctorResult, Error> {
+    version: &Result<Output, NoAnswer>,
+) -> DoctorResult {
     let check = DoctorCheck::Console;
     let context = examination.context;
-    let environment = context.layout.environment();
-    let environment = environment.display();
+    let environment = context.layout.environment().display().to_string();
     let start_it =
         format!("start the mail server, or set {CONSOLE_VARIABLE} in {environment} to its socket");
     let output = match version {
-        None if reload_command(context)?.is_some() => {
-            return Ok(DoctorResult::passed(
-                check,
-                format!("not needed, because {} is set", reload::VARIABLE),
-            ));
+        Err(NoAnswer(outcome)) => {
+            return DoctorResult::failed(check, "the console does not answer", start_it)
+                .with_output(outcome);
         }
-        None => {
-            return Ok(DoctorResult::failed(
-                check,
-                format!("{CONSOLE_PROGRAM} is not installed, so nothing would be reloaded"),
-                format!("install the mail server, or set {} in {environment}", reload::VARIABLE),
-            ));
-        }
-        Some(Err(NoAnswer(outcome))) => {
-            return Ok(DoctorResult::failed(check, "the console does not answer", start_it)
-                .with_output(outcome));
-        }
-        Some(Ok(output)) => output,
+        Ok(output) => output,
     };
 
     let answer = answer_of(output);
@@ -79,11 +63,11 @@ pub fn check_console(
             Product::MailServer => "a mail server answers",
             Product::Manager => "the cluster manager answers, which does not count in a rollout",
         };
-        return Ok(DoctorResult::passed(check, summary).with_output(line));
+        return DoctorResult::passed(check, summary).with_output(line);
     } else {
         DoctorResult::unknown(check, format!("the answer to `{VERSION_REQUEST}` is not recognized"))
     };
-    Ok(result.with_output(&answer))
+    result.with_output(&answer)
 }
 
 /// Tests that the health check passes now. For the default one, also that it would fail without a mail server.
@@ -96,7 +80,7 @@ pub fn check_health(
         return Ok(check_health_command(examination, &line));
     }
     let Some(version) = version.filter(|version| has_succeeded(version)) else {
-        return Ok(DoctorResult::unknown(check, format!("needs the console or {HEALTH_VARIABLE}")));
+        return Ok(DoctorResult::unknown(check, "this node has no working health check"));
     };
     let line = format!("{CONSOLE_PROGRAM} {MISSING_SOCKET} {VERSION_REQUEST}");
     let without_server = examination.run(&line, &examination.command(&line, HEALTH_TIMEOUT));

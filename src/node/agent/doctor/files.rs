@@ -45,7 +45,7 @@ pub fn check_environment(examination: &Examination<'_>) -> Result<DoctorResult, 
         &[SEARCH_PATH_VARIABLE, MAIN_FILE_VARIABLE, CONSOLE_VARIABLE],
     )?;
     if ignored.is_empty() {
-        return Ok(DoctorResult::passed(check, "environment and cluster.boot are valid"));
+        return Ok(DoctorResult::passed(check, "the node's settings are valid"));
     }
     let names = ignored.join(" and ");
     let file = context.layout.environment();
@@ -147,7 +147,7 @@ pub fn check_with_vendor(
 ) -> Result<DoctorResult, Error> {
     let check = DoctorCheck::VendorCheck;
     let Some(line) = check_command(examination.context)? else {
-        return Ok(DoctorResult::unknown(check, format!("{CHECK_PROGRAM} is not installed")));
+        return Ok(DoctorResult::unknown(check, "this node has no check command"));
     };
     let name = if line == CHECK_PROGRAM { CHECK_PROGRAM } else { check::VARIABLE };
     let tree = examination.context.layout.working_copy();

@@ -18,11 +18,7 @@ pub fn check_counters(examination: &Examination<'_>) -> DoctorResult {
     let check = DoctorCheck::Counters;
     let stats_listener = || LoadSummary::of(examination.site.as_ref()?).stats_listener;
     let Some(source) = CounterSource::of(examination.context, stats_listener) else {
-        let summary = format!(
-            "none, because no HTTP listener serves {STATS_PATH} and {} is unset",
-            traffic::VARIABLE
-        );
-        return DoctorResult::unknown(check, summary);
+        return DoctorResult::unknown(check, "this node has no traffic counters");
     };
     let polls_console = DoctorResult::failed(
         check,

@@ -111,9 +111,9 @@ pub fn diagnose(context: Context<'_>, working_copy: Option<&WorkingCopy>) -> Dia
     add(DoctorCheck::VendorCheck, files::check_with_vendor(&examination, product));
     add(DoctorCheck::Permissions, files::check_permissions(&examination));
     add(DoctorCheck::Exchange, files::check_exchange(&examination));
-    add(DoctorCheck::Console, console::check_console(&examination, version.as_ref()));
     add(DoctorCheck::Health, console::check_health(&examination, answer));
-    if examination.has_console() {
+    if let Some(version) = &version {
+        add(DoctorCheck::Console, Ok(console::check_console(&examination, version)));
         add(DoctorCheck::Process, Ok(console::check_process(product)));
         add(DoctorCheck::Reload, Ok(console::check_reload(&examination)));
         let running = values::read_running(&examination, answer);

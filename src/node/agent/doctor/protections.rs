@@ -77,20 +77,20 @@ pub fn disabled(
         );
     }
     if matches!(reload::is_enabled(context), Ok(false)) {
-        let fix = format!(
-            "allow reload_config_on_update in cluster.boot, and set {} if needed",
-            reload::VARIABLE
-        );
+        let fix = match reload::reload_command(context) {
+            Ok(None) => format!("set {}", reload::VARIABLE),
+            _ => "allow reload_config_on_update in cluster.boot".to_owned(),
+        };
         add("reload", "updates are neither loaded nor reverted on this node", fix);
     }
     if !carries_mail {
         return disabled;
     }
     if CounterSource::of(context, || LoadSummary::of(site.as_ref()?).stats_listener).is_none() {
-        let fix = format!(
-            "load the script {STATS_SCRIPT} for {STATS_PATH}, or set {}",
-            traffic::VARIABLE
-        );
+        let mut fix = format!("set {}", traffic::VARIABLE);
+        if examination.has_console() {
+            fix = format!("load the script {STATS_SCRIPT} for {STATS_PATH}, or {fix}");
+        }
         add("counters", "gates cannot see this node's mail", fix);
     }
     let probe_consequence = "a change that closes a port or opens a relay is not reverted";

@@ -296,7 +296,7 @@ pub fn around_reload<E>(
 /// The traffic for the node's report.
 pub fn report(context: Context<'_>, demand: TrafficDemand) -> Option<TrafficReport> {
     let Some(counters) = MailCounters::of(context) else {
-        let error = Some(format!("gates have no counters without {STATS_PATH} or {VARIABLE}"));
+        let error = Some("gates have no counters; run `eccfg doctor` on the node".to_owned());
         let needs_counters = demand.has_gates && !is_manager(context);
         return needs_counters.then(|| TrafficReport { error, ..TrafficReport::default() });
     };

@@ -105,13 +105,8 @@ pub fn print_event(
                 .because(error.to_cause()),
         ),
         AgentEvent::NoReloadCommand { variable } => output.warn(
-            Message::new(format!(
-                "the mail server was not reloaded because {CONSOLE_PROGRAM} is not installed"
-            ))
-            .hint(format!(
-                "to use another command, set {variable} in {}",
-                layout.environment().display()
-            )),
+            Message::new("the mail server was not reloaded because this node has no reload command")
+                .hint(format!("set {variable} in {}", layout.environment().display())),
         ),
         AgentEvent::ReloadingAgain => output.info(
             "Reloading a second time, which Momentum needs if a listener moves to or from the \
