@@ -1,11 +1,14 @@
 //! Turns the files that a service is running with into those of a working copy.
 
 use std::collections::BTreeMap;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::sync::LazyLock;
 
 use ecconfigd_base::message::{Message, log_warning};
 use ecconfigd_base::service_files::{APPEND, is_ignored, is_within};
 use ecconfigd_momentum::masking::contains_private_key;
+use regex_automata::meta::Regex;
 
 use crate::files::{Bytes, Content, Files};
 use crate::permissions::{Permissions, WORLD_READABLE, default_for};
@@ -84,9 +87,12 @@ fn select(
             log_warning(format!("leaving {} on this node, because it {reason}", path.display()));
             continue;
         };
-        let mut on_the_way = host.iter().filter(|(other, _)| is_within(name, other));
-        let is_closed = on_the_way.any(|(_, entry)| entry.permissions.mode & 0o005 == 0);
-        let is_secret = is_closed || contains_private_key(&content.0) || has_password(&content.0);
+        let is_closed =
+            |directory: &Path| !directory.metadata().is_ok_and(|found| found.mode() & 0o001 != 0);
+        let is_secret = entry.permissions.mode & 0o004 == 0
+            || path.ancestors().skip(1).any(is_closed)
+            || contains_private_key(&content.0)
+            || has_password(&content.0);
         let is_executable = entry.permissions.mode & 0o100 != 0;
         sources
             .0
@@ -109,13 +115,15 @@ fn select(
     Ok(selected)
 }
 
-/// Whether a line sets an option such as `password`, `sql_passwd` or `bind_pw`.
+/// Whether an option such as `bind_pw` is set, or a URL has a password, outside of comments.
 fn has_password(content: &[u8]) -> bool {
-    lines(&String::from_utf8_lossy(content)).any(|line| {
-        let (key, _) = line.split_once(['=', ':']).unwrap_or_default();
-        let key = key.trim().to_ascii_lowercase();
-        !key.contains(' ') && ["password", "passwd", "_pw"].iter().any(|end| key.ends_with(end))
-    })
+    static PATTERN: LazyLock<Regex> = LazyLock::new(|| {
+        let option =
+            r#"(^|[ \t{;"])\w*(password|passwd|_pw|privkey|secret_key)"?([=:]|[ \t]+[^\s#])"#;
+        let url = r"://[^/\s:]*:[^/\s@]+@";
+        Regex::new(&format!(r"(?im)^[^#\n]*({option}|{url})")).expect("the pattern is valid")
+    });
+    PATTERN.is_match(String::from_utf8_lossy(content).as_ref())
 }
 
 fn add_permissions(
@@ -138,5 +146,34 @@ fn add_list(sources: &mut Sources, name: String, text: String, is_secret: bool) 
         sources
             .0
             .insert(name, Source { content: Bytes(text.into()), is_secret, is_executable: false });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn passwords_are_found_in_the_formats_of_common_daemons() {
+        for line in [
+            "password = x",
+            "bind_pw=x",
+            "LDAPBindPassword x",
+            "KeyTable dsn:mysql://user:x@db/keys",
+            "redis { password = \"x\"; }",
+            "connect = host=db password=x",
+            "  privkey = x",
+        ] {
+            assert!(has_password(format!("a = b\n{line}\n").as_bytes()), "{line}");
+        }
+        for line in [
+            "# password = x",
+            "smtp_sasl_password_maps = hash:/etc/postfix/sasl_passwd hash:/etc/postfix/more",
+            "local_recipient_maps = proxy:unix:passwd.byname",
+            "driver = passwd",
+            "url = https://example.com:443/a@b",
+        ] {
+            assert!(!has_password(format!("{line}\na = b\n").as_bytes()), "{line}");
+        }
     }
 }

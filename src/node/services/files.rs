@@ -11,17 +11,18 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown, lch
 use std::path::{Path, PathBuf};
 
 use data_encoding::BASE64;
-use ecconfigd_base::files::{if_present, is_controlled_by_root};
+use ecconfigd_base::files::{if_present, is_controlled_by_root, sync_dir};
 use ecconfigd_base::message::Message;
 use nix::libc::{O_DIRECTORY, O_NOFOLLOW, O_NONBLOCK};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use tempfile::{Builder, TempPath};
 
 use crate::permissions::Permissions;
 
 /// The files of one service are held in memory.
 const MAX_SIZE: u64 = 1 << 30;
+/// Starts the name of a file that has been written, but not yet moved into place.
+pub const NEW_PREFIX: &str = ".eccfg-";
 
 /// The content of a file, which JSON stores in Base64.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,23 +78,6 @@ impl Entry {
 /// The path that the first part of each name stands for.
 #[derive(Debug, Default)]
 pub struct Places(pub BTreeMap<String, PathBuf>);
-
-/// A complete file next to its destination. Dropping it deletes it.
-pub struct NewFile {
-    // Dropped before the directory, through which it is reached.
-    temporary: TempPath,
-    directory: File,
-    path: PathBuf,
-}
-
-impl NewFile {
-    pub fn commit(self) -> Result<(), Message> {
-        let name = self.path.file_name().unwrap_or_default();
-        let renamed = self.temporary.persist(inside(&self.directory).join(name));
-        let synced = renamed.map_err(io::Error::from).and_then(|()| self.directory.sync_all());
-        synced.map_err(file_error("replace", &self.path))
-    }
-}
 
 impl Places {
     /// Whether `name` leads to one of the places.
@@ -181,45 +165,78 @@ impl Places {
         Ok(names)
     }
 
-    /// Writes an entry, and creates the directories that lead to it. Only a directory takes effect at once.
-    pub fn write(&self, name: &str, entry: &Entry) -> Result<Option<NewFile>, Message> {
+    /// Opens an entry as the target of a mount. `None` if it is missing or a link, which could lead anywhere.
+    pub fn open_target(&self, name: &str) -> Option<File> {
+        let open_file = |path: &Path| {
+            File::options().read(true).custom_flags(O_NOFOLLOW | O_NONBLOCK).open(path)
+        };
+        self.open(name, &self.path(name), false).or_else(|_| self.at(name, open_file)).ok()
+    }
+
+    /// Writes the entries, and creates the directories that lead to them. No file is replaced until all are written, so
+    /// that a full disk leaves the old ones intact.
+    pub fn write_all<'a>(
+        &self,
+        entries: impl Iterator<Item = (&'a String, &'a Entry)> + Clone,
+    ) -> Result<(), Message> {
+        let written = entries.clone().try_for_each(|(name, entry)| {
+            self.write(name, entry).map_err(file_error("write", &self.path(name)))
+        });
+        let mut files = entries.filter(|(_, entry)| !entry.is_directory()).map(|(name, _)| name);
+        if written.is_err() {
+            files.for_each(|name| drop(self.at(name, |path| fs::remove_file(new_path(path)))));
+            return written;
+        }
+        let replace = |path: &Path| {
+            fs::rename(new_path(path), path)?;
+            sync_dir(path.parent().unwrap_or(path))
+        };
+        files.try_for_each(|name| {
+            self.at(name, replace).map_err(file_error("replace", &self.path(name)))
+        })
+    }
+
+    /// Writes a file or link next to its destination. A directory takes effect at once.
+    fn write(&self, name: &str, entry: &Entry) -> io::Result<()> {
         let path = self.path(name);
         let Permissions { mode, user, group } = entry.permissions;
-        let apply = |file: &File| {
-            fchown(file, Some(user), Some(group))?;
-            file.set_permissions(fs::Permissions::from_mode(mode))?;
-            file.sync_all()
-        };
-        let write = || {
-            if entry.is_directory() {
-                return apply(&self.open(name, &path, true)?).map(|()| None);
+        let directory = self.open(name, path.parent().unwrap_or(&path), true)?;
+        let new = new_path(&inside(&directory).join(path.file_name().unwrap_or_default()));
+        if_present(fs::remove_file(&new))?;
+        let file = match &entry.content {
+            Content::Directory => self.open(name, &path, true)?,
+            Content::Link(target) => {
+                return symlink(target, &new).and_then(|()| lchown(new, Some(user), Some(group)));
             }
-            let directory = self.open(name, path.parent().unwrap_or(&path), true)?;
-            let new = Builder::new().prefix(".eccfg-").make_in(inside(&directory), |new| {
-                if let Content::Link(target) = &entry.content {
-                    symlink(target, new)?;
-                    return lchown(new, Some(user), Some(group)).map(|()| None);
-                }
-                File::options().write(true).create_new(true).mode(0o600).open(new).map(Some)
-            })?;
-            let (file, temporary) = new.into_parts();
-            if let (Some(mut file), Content::File(bytes)) = (file, &entry.content) {
+            Content::File(bytes) => {
+                let mut file =
+                    File::options().write(true).create_new(true).mode(0o600).open(new)?;
                 file.write_all(&bytes.0)?;
-                apply(&file)?;
+                file
             }
-            Ok(Some(NewFile { temporary, directory, path: path.clone() }))
         };
-        write().map_err(file_error("write", &path))
+        fchown(&file, Some(user), Some(group))?;
+        file.set_permissions(fs::Permissions::from_mode(mode))?;
+        file.sync_all()
     }
 
     pub fn remove(&self, name: &str) -> Result<(), Message> {
         let removed = if_present(self.at(name, |path| fs::remove_file(path)));
         removed.map(drop).map_err(file_error("remove", &self.path(name)))
     }
+
+    /// The same names, directly in `directory`.
+    pub fn below(&self, directory: &Path) -> Self {
+        Self(self.0.keys().map(|top| (top.clone(), directory.join(top))).collect())
+    }
+}
+
+fn new_path(path: &Path) -> PathBuf {
+    path.with_file_name(format!("{NEW_PREFIX}{}", path.file_name().unwrap_or_default().display()))
 }
 
 /// A path to an open directory, whatever has happened to its name.
-fn inside(directory: &File) -> PathBuf {
+pub fn inside(directory: &File) -> PathBuf {
     PathBuf::from(format!("/proc/self/fd/{}", directory.as_raw_fd()))
 }
 
@@ -269,10 +286,12 @@ mod tests {
         assert_eq!(Vec::from_iter(files.keys()), ["mail", "mail/directory", "mail/link"]);
 
         let file = Entry { content: Content::File(Bytes(b"new".into())), ..files["mail"].clone() };
-        assert!(places.write("mail/directory/file", &file).is_err());
-        assert!(places.write("mail/directory", &files["mail"]).is_err());
+        let write = |name: &str, entry| places.write_all([(&name.to_owned(), entry)].into_iter());
+        assert!(write("mail/directory/file", &file).is_err());
+        assert!(write("mail/directory", &files["mail"]).is_err());
         assert!(places.remove("mail/directory/file").is_err());
-        places.write("mail/link", &file).unwrap().unwrap().commit().unwrap();
+        assert!(places.open_target("mail/directory").is_none());
+        write("mail/link", &file).unwrap();
         assert_eq!(fs::read(place.join("link")).unwrap(), b"new");
         assert_eq!(fs::read(outside.join("file")).unwrap(), b"outside");
     }

@@ -40,8 +40,9 @@ pub fn serve(layout: &Layout, request: &Request) -> Result<String, Message> {
     match step {
         Step::Adopt | Step::Prepare => Err(format!("the helper has no action {step}").into()),
         Step::Check | Step::Reload | Step::Restart => {
-            // The node may have given up on an earlier request that is still running.
-            let directory = layout.adopted_services();
+            // The node may have given up on an earlier request that is still running. Only root can open this lock.
+            services.iter().try_for_each(Service::create_state)?;
+            let directory = layout.service_state();
             let lock = File::open(&directory).and_then(|lock| lock.lock().map(|()| lock));
             let _lock = lock.map_err(file_error("lock", &directory))?;
             match step {
@@ -62,35 +63,32 @@ pub fn serve(layout: &Layout, request: &Request) -> Result<String, Message> {
     }
 }
 
-/// Plans the installation for each service whose files differ from the host's.
-fn plan<'a>(
-    services: &'a [Service],
-    sources: &Sources,
-) -> Result<Vec<(&'a Service, Plan)>, Message> {
-    let mut plans = Vec::new();
-    for service in services {
-        let wanted = Wanted::new(service, sources)?;
-        let mut record: Record = load(service, RECORD)?;
-        // Root may have taken a place out of the description.
-        record.installed.retain(|name, _| service.places.has(name));
-        if record.needs_load
-            || record.wanted != wanted.digests()
-            || !drift(service, &record).is_empty()
-        {
-            let mut own: OwnFiles = load(service, OWN_FILES)?;
-            own.retain(|name, _| service.places.has(name));
-            let host = service.places.read_all()?;
-            plans.push((
-                service,
-                Plan::new(wanted, sources.local_files(service), record, own, host),
-            ));
-        }
+/// Plans the installation, unless the host already has these files and has loaded them.
+fn plan(service: &Service, sources: &Sources) -> Result<Option<Plan>, Message> {
+    let wanted = Wanted::new(service, sources)?;
+    let mut record: Record = load(service, RECORD)?;
+    // Root may have taken a place out of the description.
+    record.installed.retain(|name, _| service.places.has(name));
+    if !record.needs_load && record.wanted == wanted.digests() && drift(service, &record).is_empty()
+    {
+        return Ok(None);
     }
-    Ok(plans)
+    let mut own: OwnFiles = load(service, OWN_FILES)?;
+    own.retain(|name, _| service.places.has(name));
+    Ok(Some(Plan::new(
+        wanted,
+        sources.local_files(service),
+        record,
+        own,
+        service.places.read_all()?,
+    )))
 }
 
 fn check(services: &[Service], sources: &Sources) -> Result<(), Message> {
-    let mut plans = plan(services, sources)?;
+    let mut plans = Vec::new();
+    for service in services {
+        plans.extend(plan(service, sources)?.map(|plan| (service, plan)));
+    }
     stage::run(&mut plans, &[Step::Prepare, Step::Check])?;
     for (service, plan) in &plans {
         // Only the first snapshot may do that, because the host's own files may be a distribution's defaults.
@@ -116,15 +114,23 @@ fn check(services: &[Service], sources: &Sources) -> Result<(), Message> {
         .try_for_each(|service| service.run(Step::Check).map(drop))
 }
 
-/// Installs the files of all services before any of them loads its own.
+/// Installs the files of all services before any of them loads its own. One failure must not keep the others from their
+/// files, which may be those of a revert.
 fn load_all(services: &[Service], sources: &Sources, may_restart: bool) -> Result<(), Message> {
-    let mut plans = plan(services, sources)?;
-    stage::run(&mut plans, &[Step::Prepare])?;
-    plans.iter().try_for_each(|(service, plan)| install(service, plan))?;
-    // One failure must not keep the other services from their files, which may be those of a revert.
-    let results = Vec::from_iter(services.iter().map(|service| load_one(service, may_restart)));
-    let failures = results.into_iter().filter_map(Result::err);
+    let installed = Vec::from_iter(services.iter().map(|service| install_one(service, sources)));
+    let results = services
+        .iter()
+        .zip(installed)
+        .map(|(service, installed)| installed.and_then(|()| load_one(service, may_restart)));
+    let failures = results.filter_map(Result::err);
     failures.reduce(|first, next| first.detail(next.to_cause())).map_or(Ok(()), Err)
+}
+
+fn install_one(service: &Service, sources: &Sources) -> Result<(), Message> {
+    let Some(plan) = plan(service, sources)? else { return Ok(()) };
+    let mut plans = [(service, plan)];
+    stage::run(&mut plans, &[Step::Prepare])?;
+    install(service, &plans[0].1)
 }
 
 fn load_one(service: &Service, may_restart: bool) -> Result<(), Message> {

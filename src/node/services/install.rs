@@ -9,7 +9,7 @@ use ecconfigd_base::time::unix_now;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::files::{NewFile, Places, file_error};
+use crate::files::file_error;
 use crate::plan::{OwnFiles, Plan, Record};
 use crate::service::Service;
 
@@ -43,7 +43,6 @@ pub fn drift(service: &Service, record: &Record) -> Vec<PathBuf> {
     changed.map(|(name, _)| service.places.path(name)).collect()
 }
 
-/// Replaces no file until all are written, so that a full disk leaves the old ones intact.
 pub fn install(service: &Service, plan: &Plan) -> Result<(), Message> {
     let (record, own) = plan.outcome();
     // After a crash, either version of each file may be in place.
@@ -61,17 +60,11 @@ pub fn install(service: &Service, plan: &Plan) -> Result<(), Message> {
     });
     let (last, first): (Vec<_>, Vec<_>) = changed
         .partition(|(name, entry)| entry.is_directory() && !plan.wanted.files.contains_key(*name));
-    let mut new_files = Vec::new();
-    for (name, entry) in first {
-        new_files.extend(service.places.write(name, entry)?);
-    }
-    new_files.into_iter().try_for_each(NewFile::commit)?;
+    service.places.write_all(first.into_iter())?;
     for name in plan.before.keys().filter(|name| !plan.after.contains_key(*name)) {
         service.places.remove(name)?;
     }
-    for (name, entry) in last {
-        service.places.write(name, entry)?;
-    }
+    service.places.write_all(last.into_iter())?;
 
     store(service, RECORD, &record)?;
     store(service, OWN_FILES, &own)
@@ -79,11 +72,10 @@ pub fn install(service: &Service, plan: &Plan) -> Result<(), Message> {
 
 fn save_overwritten(service: &Service, plan: &Plan) -> Result<(), Message> {
     let directory = service.state.join(format!("saved/{}-{}", unix_now(), std::process::id()));
-    let saved =
-        Places(service.places.0.keys().map(|top| (top.clone(), directory.join(top))).collect());
+    let saved = service.places.below(&directory);
     service.create_state()?;
     for (name, entry) in plan.overwritten() {
-        saved.write(name, entry)?.map(NewFile::commit).transpose()?;
+        saved.write_all([(name, entry)].into_iter())?;
         let (path, copy) = (service.places.path(name), saved.path(name));
         log_warning(format!("replacing {}, which is saved as {}", path.display(), copy.display()));
     }

@@ -6,7 +6,7 @@ use ecconfigd_base::message::Message;
 use ecconfigd_base::service_files::is_within;
 use serde::{Deserialize, Serialize};
 
-use crate::files::{Content, Entry, Files};
+use crate::files::{Content, Entry, Files, NEW_PREFIX};
 use crate::permissions::{self, Permissions};
 use crate::service::{Service, lines};
 use crate::sources::{Sources, stem};
@@ -104,20 +104,22 @@ impl Plan {
         mut own: OwnFiles,
         before: Files,
     ) -> Self {
+        let mut restored = own.clone();
+        restored.retain(|_, file| wanted.files.is_empty() || !file.is_first);
         // A file that is left to the node stays as it is, with what was generated from it.
         let is_kept = |name: &str| {
-            !wanted.files.contains_key(name) && (is_local(name) || is_local(stem(name)))
+            let is_listed = is_local(name) || is_local(stem(name));
+            is_listed && !wanted.files.contains_key(name) && !restored.contains_key(name)
         };
         record.installed.retain(|name, _| !is_kept(name));
         own.retain(|name, _| !is_kept(name));
 
         let mut after = before.clone();
-        after.retain(|name, entry| entry.is_directory() || !record.installed.contains_key(name));
-        for (name, file) in &own {
-            if wanted.files.is_empty() || !file.is_first {
-                after.insert(name.clone(), file.entry.clone());
-            }
-        }
+        after.retain(|name, entry| {
+            let is_left_by_crash = name.contains(&format!("/{NEW_PREFIX}"));
+            entry.is_directory() || !(record.installed.contains_key(name) || is_left_by_crash)
+        });
+        after.extend(restored.into_iter().map(|(name, file)| (name, file.entry)));
         after.extend(wanted.files.clone());
         Self {
             wanted,
@@ -254,6 +256,12 @@ mod tests {
         let host = Host { files: files("ab", "own"), ..Host::default() }.install("ab", "");
         assert_eq!(host.install("a", "").files, files("a", "a"));
         assert_eq!(host.install("a", "b").install("a", "").files["b"], host.files["b"]);
+    }
+
+    #[test]
+    fn taking_over_a_local_file_can_be_reverted() {
+        let host = Host { files: files("b", "own"), ..Host::default() }.install("a", "b");
+        assert_eq!(host.install("ab", "").install("a", "b").files, host.files);
     }
 
     #[test]

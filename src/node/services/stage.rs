@@ -10,9 +10,11 @@ use ecconfigd_base::message::Message;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 
-use crate::files::{NewFile, Places, file_error};
+use crate::files::{Places, file_error, inside};
 use crate::plan::Plan;
 use crate::service::{Service, Step, lines};
+
+const NONE: Option<&str> = None;
 
 /// Runs these steps for each service, and adds the generated files and the warnings to its plan.
 pub fn run(plans: &mut [(&Service, Plan)], steps: &[Step]) -> Result<(), Message> {
@@ -26,7 +28,7 @@ pub fn run(plans: &mut [(&Service, Plan)], steps: &[Step]) -> Result<(), Message
     let staged = || {
         let flags = MsFlags::MS_REC | MsFlags::MS_SLAVE;
         unshare(CloneFlags::CLONE_FS | CloneFlags::CLONE_NEWNS)
-            .and_then(|()| mount(None::<&str>, "/", None::<&str>, flags, None::<&str>))
+            .and_then(|()| mount(NONE, "/", NONE, flags, NONE))
             .map_err(|errno| format!("cannot create a mount namespace: {}", errno.desc()))?;
         // All are mounted first, because one service may read the files of another.
         let stages = plans.iter().map(|(service, plan)| mount_files(service, plan));
@@ -49,29 +51,30 @@ pub fn run(plans: &mut [(&Service, Plan)], steps: &[Step]) -> Result<(), Message
 }
 
 fn mount_files(service: &Service, plan: &Plan) -> Result<Places, Message> {
-    let mount_at = |source: &Path, target: &Path, flags| {
-        mount(Some(source), target, Some("tmpfs"), flags, Some("mode=700"))
-            .map_err(|errno| file_error("mount", target)(errno.into()))
-    };
     let directory = service.state.join("stage");
     service.create_state()?;
     fs::create_dir_all(&directory).map_err(file_error("create", &directory))?;
-    mount_at(Path::new("tmpfs"), &directory, MsFlags::MS_NOSUID)?;
+    mount(Some("tmpfs"), &directory, Some("tmpfs"), MsFlags::MS_NOSUID, Some("mode=700"))
+        .map_err(mount_error(&directory))?;
 
-    let stage =
-        Places(service.places.0.keys().map(|top| (top.clone(), directory.join(top))).collect());
-    for (name, entry) in &plan.after {
-        stage.write(name, entry)?.map(NewFile::commit).transpose()?;
-    }
-    for (top, source) in &stage.0 {
+    let stage = service.places.below(&directory);
+    stage.write_all(plan.after.iter())?;
+    for top in stage.0.keys() {
         let Some(entry) = stage.read(top)? else { continue };
         // A mount needs a target. An empty directory means nothing to a daemon, but an empty file might.
         if entry.is_directory() && !plan.before.contains_key(top) {
-            service.places.write(top, &entry)?;
+            service.places.write_all([(top, &entry)].into_iter())?;
         }
-        if !source.is_symlink() && service.places.path(top).exists() {
-            mount_at(source, &service.places.path(top), MsFlags::MS_BIND)?;
+        if let (Some(source), Some(target)) =
+            (stage.open_target(top), service.places.open_target(top))
+        {
+            mount(Some(&inside(&source)), &inside(&target), NONE, MsFlags::MS_BIND, NONE)
+                .map_err(mount_error(&service.places.path(top)))?;
         }
     }
     Ok(stage)
+}
+
+fn mount_error(target: &Path) -> impl FnOnce(nix::Error) -> Message {
+    move |errno| file_error("mount", target)(errno.into())
 }

@@ -78,7 +78,7 @@ pub fn disabled(
     }
     if matches!(reload::is_enabled(context), Ok(false)) {
         let fix = match reload::reload_command(context) {
-            Ok(None) => format!("set {}", reload::VARIABLE),
+            Ok(None) => format!("run `eccfg adopt SERVICE`, or set {}", reload::VARIABLE),
             _ => "allow reload_config_on_update in cluster.boot".to_owned(),
         };
         add("reload", "updates are neither loaded nor reverted on this node", fix);
@@ -102,8 +102,11 @@ pub fn disabled(
         add("relay", "a change that opens a relay may not be reverted", fix);
     }
     if matches!(restart_command(context), Ok(None)) {
-        let fix =
-            format!("run `eccfg adopt momentum` for Momentum, or else set {RESTART_VARIABLE}");
+        let mut fix =
+            format!("set {RESTART_VARIABLE}, or `restart` in the description of a service");
+        if examination.has_console() {
+            fix = "run `eccfg adopt momentum`".to_owned();
+        }
         add("restart", "a mail server that a change kills stays down", fix);
     }
     disabled.extend(shared_server_user(context.layout));
