@@ -131,28 +131,6 @@ fn doctor_does_not_mention_momentum_on_a_node_without_it() {
 }
 
 #[test]
-fn new_node_keeps_its_own_configuration_until_a_release_passes() {
-    let mut site = Site::new(PROBE);
-    let _peer = HealthyPeer::of(&site.server);
-    let loaded = site.node.etc("loaded");
-    site.clone.push_file("a.conf", "451 550");
-    let _first = std::mem::replace(&mut site.node, Machine::named(&site.server, "mta2"));
-    let reload = format!("cp {} {}", site.node.conf.join("a.conf").display(), loaded.display());
-    let restore = format!("printf '250 550 OWN' >{}", loaded.display());
-    let pull_loads = |expected: &str| {
-        let variables = [("ECCFG_RELOAD", &reload), ("ECCFG_RESTORE", &restore)];
-        let output = site.eccfg(&["pull"]).envs(variables).output().unwrap();
-        assert_eq!(fs::read_to_string(&loaded).unwrap(), expected, "{}", text(&output));
-    };
-
-    // The revision of the bootstrap has never run here, so it is no safe way back.
-    site.clone.push_file("b.conf", "");
-    pull_loads("250 550 OWN");
-    site.clone.push_file("a.conf", "250 554");
-    pull_loads("250 554");
-}
-
-#[test]
 fn check_that_failed_before_is_only_reported_until_it_passes() {
     let site = Site::new(r#"probe { accept = ( "other@example.com" ) }"#);
     site.clone.push_file("a.conf", "250 554");
@@ -306,6 +284,8 @@ fn retry_on_a_new_node_and_undo_of_an_exposure_may_close_a_port() {
         let output = site.eccfg(arguments).envs(variables).output().unwrap();
         assert_eq!(site.loaded(), "250 550 LOCAL", "{}", text(&output));
     };
+    // A node is new until it has confirmed a snapshot.
+    assert!(site.eccfg(&["pull"]).envs(variables).output().unwrap().status.success());
     site.clone.push_file("a.conf", "250 550 LOCAL");
     assert_closes(&["pull", "--retry"]);
 

@@ -185,14 +185,6 @@ fn new_node_directory_needs_no_restart_of_another_mail_server() {
 }
 
 #[test]
-fn templates_cause_no_restart_of_a_mail_server_with_its_own_configuration() {
-    let (_server, clone, machine) = site();
-    clone.push_file("mta1/postfix/main.cf", "biff = no\n");
-    succeeds(machine.eccfg(&["pull"]).env("ECCFG_RESTORE", "true").output().unwrap());
-    assert_eq!(state(&machine), "ok");
-}
-
-#[test]
 fn options_of_other_nodes_are_not_reported() {
     let (_server, clone, machine) = site();
     clone.push_file("mta2/ecelerity.conf", "SpoolBase = \"/mta2\"\n");

@@ -30,7 +30,7 @@ MUTATIONS = {
     "newest-good": Mutation(
         WITH_RESTART,
         "node/decide.rs",
-        "self.ways_back(facts).into_iter().find(|tree| self.is_acceptable(*tree))",
+        "self.ways_back().into_iter().find(|tree| self.is_acceptable(*tree))",
         "self.snapshots().map(|(tree, _)| tree).find(|tree| !self.is_rejected(*tree))",
     ),
     # Every outage reverts the files, however long they have worked.
@@ -48,8 +48,8 @@ MUTATIONS = {
     "revert-needs-disk": Mutation(
         WITH_RESTART,
         "node/decide.rs",
-        "        trees.sort_by_key(",
-        "        trees.retain(|_| facts.build != BuildAbility::Impossible);\n        trees.sort_by_key(",
+        "        let mut trees = self.ways_back();\n",
+        "        let mut trees = self.ways_back();\n        trees.retain(|_| facts.build != BuildAbility::Impossible);\n",
         whole_system="reverts need no server and no space",
     ),
     # A trial is recorded only after its load, so a crash leaves files that count as loaded.
@@ -70,7 +70,7 @@ MUTATIONS = {
     "dead-gets-next": Mutation(
         SEVERAL,
         "node/trial.rs",
-        "Some(killer) if is_dead => self.blame_for_death(killer, facts),",
+        "Some(killer) if is_dead => self.blame_for_death(killer),",
         "Some(_) if is_dead => Phase::Waiting { keeps: None },",
     ),
     # A retry from the servers replaces the snapshot of a dead mail server before anybody has started it.

@@ -70,8 +70,6 @@ pub enum AgentEvent<'a> {
     DuravipNotAnnounced(&'a NodeFailure),
     /// The mail server is about to be restarted.
     Restarting,
-    /// The first load has failed, so the restore command runs.
-    Restoring,
     /// A change takes effect only after a restart of the mail server.
     RestartNeeded { reason: &'a str },
     /// It could not be determined whether a change needs a restart.

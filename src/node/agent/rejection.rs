@@ -105,20 +105,10 @@ fn revision_numbers(repository: &Repository, head: Oid, target: Oid) -> Option<R
 pub struct UpdateRejection {
     pub(crate) failure: NodeFailure,
     incoming: IncomingRevisions,
-    /// What the mail server has instead.
-    pub(crate) way_back: WayBack,
+    /// Whether the node has other files now, as opposed to the rejected ones.
+    pub(crate) is_reverted: bool,
     /// The node's subcluster, if the release is the candidate of its rollout.
     pub(crate) rollout: Option<String>,
-}
-
-/// See [`UpdateRejection::way_back`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum WayBack {
-    PreviousRevision,
-    /// `ECCFG_RESTORE` has run.
-    OwnConfiguration,
-    /// The files are still in place.
-    None,
 }
 
 impl UpdateRejection {
@@ -126,7 +116,7 @@ impl UpdateRejection {
         if failure.revisions.is_empty() {
             failure.revisions = incoming.newest();
         }
-        Self { failure, incoming, way_back: WayBack::PreviousRevision, rollout: None }
+        Self { failure, incoming, is_reverted: true, rollout: None }
     }
 
     fn undo_hint(&self) -> String {
@@ -161,13 +151,11 @@ impl ToMessage for UpdateRejection {
         let previous = self.incoming.0.iter().filter_map(|span| span.previous.as_ref());
         let previous = SubclusterRevision::describe(previous);
         let previous = previous.as_deref().unwrap_or("the previous revision");
-        let is_check = self.failure.stage == FailureStage::Check;
-        let note = match self.way_back {
-            WayBack::PreviousRevision if is_check => format!("this node stays on {previous}"),
-            _ if is_check => "the mail server was not reloaded".into(),
-            WayBack::PreviousRevision => format!("reverted to {previous}"),
-            WayBack::OwnConfiguration => "reverted to the mail server's own configuration".into(),
-            WayBack::None => "there is no earlier revision to revert to".into(),
+        let note = match (self.failure.stage, self.is_reverted) {
+            (FailureStage::Check, true) => format!("this node stays on {previous}"),
+            (FailureStage::Check, false) => "the mail server was not reloaded".into(),
+            (_, true) => format!("reverted to {previous}"),
+            (_, false) => "there is no earlier revision to revert to".into(),
         };
         Message::new(format!("{} on this node", self.failure.summary()))
             .quote(self.failure.details())

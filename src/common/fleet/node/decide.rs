@@ -29,8 +29,6 @@ pub struct NodeFacts {
     pub are_found_files_pending: bool,
     /// What the node can do to its mail server.
     pub control: MailServerControl,
-    /// Whether `ECCFG_RESTORE` is set.
-    pub can_restore: bool,
 }
 
 /// See [`NodeFacts::build`].
@@ -77,9 +75,8 @@ impl NodeMemory {
         let live = facts.live;
         // Untracked files do not count here, because a reload may generate them.
         let has_edits = live.is_modified() || self.current.is_modified();
-        self.is_touched |= !self.current.is_earlier_configuration()
-            && (live.files != self.current.files
-                || (has_edits && live.edits != self.current.edits));
+        self.is_touched |=
+            live.files != self.current.files || (has_edits && live.edits != self.current.edits);
         if self.may_be_repaired_canary() {
             self.reject_current();
         }
@@ -131,13 +128,6 @@ impl NodeMemory {
             }
             Phase::Waiting { .. } if facts.control == MailServerControl::Restart => {
                 self.phase = Phase::Loading(Round::default());
-            }
-            // Before its first trial, a mail server that can be restored has its own configuration.
-            Phase::Loading(ref round)
-                if facts.can_restore && self.snapshots.is_empty() && *round == Round::default() =>
-            {
-                self.current = NodeTree::earlier_configuration(facts.live.edits);
-                self.phase = Phase::Idle;
             }
             _ => {}
         }
@@ -192,8 +182,8 @@ impl NodeMemory {
         let length = self.round_order(facts).len();
         let best = self.best(facts);
         let new_edits = self.new_edits(facts);
-        let newest = self.ways_back(facts).into_iter().find(|tree| !self.is_withdrawn(*tree));
-        let last = self.best_snapshot(facts).or(newest).filter(|tree| !tree.is_same(self.current));
+        let newest = self.ways_back().into_iter().find(|tree| !self.is_withdrawn(*tree));
+        let last = self.best_snapshot().or(newest).filter(|tree| !tree.is_same(self.current));
         let Phase::Loading(round) = &mut self.phase else { return NodeAction::Nothing };
         if round.failed_trials >= length.max(1) {
             if let Some(last) = last {
@@ -284,7 +274,7 @@ impl NodeMemory {
         } else {
             self.is_assigned(self.current) && !is_ahead && facts.build != BuildAbility::Impossible
         };
-        (is_obsolete || self.is_withdrawn(live)) && !self.current.is_earlier_configuration()
+        is_obsolete || self.is_withdrawn(live)
     }
 
     /// The live directory, if somebody has edited it since the node installed it, and that may have a trial.
@@ -303,17 +293,15 @@ impl NodeMemory {
 
     /// The wanted tree unless the assigned release has failed, or else the best snapshot.
     fn best(&self, facts: &NodeFacts) -> Option<NodeTree> {
-        self.wanted(facts)
-            .filter(|_| !self.has_assigned_failed())
-            .or_else(|| self.best_snapshot(facts))
+        self.wanted(facts).filter(|_| !self.has_assigned_failed()).or_else(|| self.best_snapshot())
     }
 
     pub(super) fn has_assigned_failed(&self) -> bool {
         self.assigned_tree().is_some_and(|tree| self.is_rejected(tree))
     }
 
-    fn best_snapshot(&self, facts: &NodeFacts) -> Option<NodeTree> {
-        self.ways_back(facts).into_iter().find(|tree| self.is_acceptable(*tree))
+    fn best_snapshot(&self) -> Option<NodeTree> {
+        self.ways_back().into_iter().find(|tree| self.is_acceptable(*tree))
     }
 
     /// Whether the node may revert to `tree`.
@@ -350,7 +338,7 @@ impl NodeMemory {
         let is_stop = tree.position() < facts.live.position();
         facts.are_found_files_pending
             && self.is_withdrawn(facts.live)
-            && (is_stop || self.best_snapshot(facts).is_some())
+            && (is_stop || self.best_snapshot().is_some())
     }
 
     fn assigned_with_live_edits(&self, facts: &NodeFacts) -> Option<NodeTree> {
@@ -358,19 +346,16 @@ impl NodeMemory {
         Some(NodeTree { edits: facts.live.edits, ..tree })
     }
 
-    /// The snapshots, newest first and withdrawn ones last. `ECCFG_RESTORE` is the oldest until one is confirmed.
-    pub(super) fn ways_back(&self, facts: &NodeFacts) -> Vec<NodeTree> {
+    /// The snapshots, newest first and withdrawn ones last.
+    pub(super) fn ways_back(&self) -> Vec<NodeTree> {
         let mut trees = Vec::from_iter(self.snapshots().map(|(tree, _)| tree));
-        if facts.can_restore && !self.has_confirmed() {
-            trees.push(NodeTree::earlier_configuration(facts.live.edits));
-        }
         trees.sort_by_key(|tree| self.is_withdrawn(*tree));
         trees
     }
 
     /// The trees of a round. Rejected snapshots are among them, because an outage can fail good files.
     fn round_order(&self, facts: &NodeFacts) -> Vec<NodeTree> {
-        let mut trees = self.ways_back(facts);
+        let mut trees = self.ways_back();
         let last = self.wanted(facts).or_else(|| self.last_resort(facts));
         trees.extend(last.filter(|tree| !self.has_snapshot(*tree)));
         trees

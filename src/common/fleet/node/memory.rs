@@ -274,7 +274,7 @@ impl NodeMemory {
     /// Whether the node has to leave `tree`.
     pub fn is_withdrawn(&self, tree: NodeTree) -> bool {
         let is_withdrawn = tree.is_foreign || self.assignment.is_withdrawn(tree.release);
-        is_withdrawn && !self.is_assigned(tree) && !tree.is_earlier_configuration()
+        is_withdrawn && !self.is_assigned(tree)
     }
 
     /// Whether `tree` has the files of the assigned release.
@@ -284,7 +284,7 @@ impl NodeMemory {
 
     /// Whether the mail server has run `tree`, and the node can return to it without building it.
     pub fn has_snapshot(&self, tree: NodeTree) -> bool {
-        tree.is_earlier_configuration() || self.snapshots().any(|(other, _)| other.is_same(tree))
+        self.snapshots().any(|(other, _)| other.is_same(tree))
     }
 
     /// Whether so many releases have failed that the node tries no other until a retry.
@@ -313,7 +313,8 @@ impl NodeMemory {
         Some(NodeTree { release, files, edits: self.current.edits, is_foreign: false })
     }
 
-    pub(super) fn has_confirmed(&self) -> bool {
+    /// Whether any snapshot has been stable and healthy for the bake time.
+    pub fn has_confirmed(&self) -> bool {
         self.snapshots.iter().any(|snapshot| snapshot.is_confirmed)
     }
 

@@ -61,10 +61,10 @@ impl NodeMemory {
         self.health.reported()
     }
 
-    /// The tree that the mail server has passed a trial with. `None` until one passes, and for `ECCFG_RESTORE`.
+    /// The tree that the mail server has passed a trial with. `None` until one passes.
     pub fn loaded(&self) -> Option<NodeTree> {
         let has_passed = matches!(self.phase, Phase::Watching { .. } | Phase::Idle);
-        Some(self.current).filter(|tree| has_passed && !tree.is_earlier_configuration())
+        has_passed.then_some(self.current)
     }
 
     /// Whether the assigned release has failed, or the node does not try it because others have.

@@ -1,6 +1,6 @@
 //! What identifies the content of the live directory.
 
-use ecconfigd_api::{NumberedCommit, Release};
+use ecconfigd_api::Release;
 use ecconfigd_git::protocol::Id;
 use serde::{Deserialize, Serialize};
 
@@ -29,22 +29,9 @@ pub struct TreeEdits {
 }
 
 impl NodeTree {
-    /// Stands for the configuration that the mail server had elsewhere, which `ECCFG_RESTORE` brings back. That
-    /// leaves the live directory and its `edits` alone.
-    pub(super) fn earlier_configuration(edits: Option<TreeEdits>) -> Self {
-        let none = NumberedCommit { commit: Id::ZERO, revision: 0 };
-        let release = Release { own: none, global: none };
-        Self { release, files: Id::ZERO, edits, is_foreign: false }
-    }
-
-    /// Whether trying this tree means running `ECCFG_RESTORE`.
-    pub fn is_earlier_configuration(self) -> bool {
-        self.files == Id::ZERO
-    }
-
     /// Whether a mail server reads the same in both trees.
     pub fn is_same(self, other: Self) -> bool {
-        self.files == other.files && (self.edits == other.edits || self.is_earlier_configuration())
+        self.files == other.files && self.edits == other.edits
     }
 
     /// Whether somebody has changed a tracked file.

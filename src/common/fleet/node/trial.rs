@@ -104,8 +104,7 @@ impl NodeMemory {
             }
             let is_confirmed =
                 |snapshot: &TreeSnapshot| snapshot.is_confirmed && snapshot.tree.is_same(tree);
-            let is_proven =
-                tree.is_earlier_configuration() || self.snapshots.iter().any(is_confirmed);
+            let is_proven = self.snapshots.iter().any(is_confirmed);
             self.phase = if is_proven { Phase::Idle } else { Phase::Watching { downs: 0 } };
             return;
         }
@@ -130,18 +129,18 @@ impl NodeMemory {
         let has_snapshot_failed = !trial.is_new && !trial.was_healthy;
         let is_dead = outcome == TrialOutcome::Down
             && facts.control == MailServerControl::Reload
-            && (has_snapshot_failed || round.suspect.is_none() || self.ways_back(facts).is_empty());
+            && (has_snapshot_failed || round.suspect.is_none() || self.ways_back().is_empty());
         self.phase = match round.suspect {
-            Some(killer) if is_dead => self.blame_for_death(killer, facts),
+            Some(killer) if is_dead => self.blame_for_death(killer),
             None if is_dead => Phase::Waiting { keeps: None },
             _ => Phase::Loading(round),
         };
     }
 
     /// Rejects the tree that has killed the mail server, and chooses the snapshot with which a person can start it.
-    fn blame_for_death(&mut self, killer: NodeTree, facts: &NodeFacts) -> Phase {
+    fn blame_for_death(&mut self, killer: NodeTree) -> Phase {
         self.add_strike(killer, StrikeLevel::Fatal);
-        let trees = self.ways_back(facts);
+        let trees = self.ways_back();
         let unrejected = trees.iter().copied().find(|tree| !self.is_rejected(*tree));
         let after_killer =
             trees.iter().position(|tree| tree.is_same(killer)).map_or(0, |index| index + 1);

@@ -9,7 +9,7 @@ use crate::mail_server::shell::configured_command;
 
 /// The commands that no other check runs, because they would change or burden the mail server.
 const UNTESTED_COMMANDS: &str =
-    "ECCFG_RELOAD ECCFG_RESTART ECCFG_RESTORE ECCFG_HOOK ECCFG_PROBE_COMMAND ECCFG_RUNNING";
+    "ECCFG_RELOAD ECCFG_RESTART ECCFG_HOOK ECCFG_PROBE_COMMAND ECCFG_RUNNING";
 
 /// Tests that a unit keeps this node up to date.
 pub fn check_updates(examination: &Examination<'_>) -> DoctorResult {

@@ -33,8 +33,6 @@ use crate::{AgentEvent, Context, Error};
 pub const HEALTH_VARIABLE: &str = "ECCFG_HEALTH";
 /// The command that restarts the mail server. It has no default.
 pub const RESTART_VARIABLE: &str = "ECCFG_RESTART";
-/// The command that restores the configuration that the mail server had before its first release. It has no default.
-const RESTORE_VARIABLE: &str = "ECCFG_RESTORE";
 /// An empty file whose modification time is that of the last health check. Setting it needs no disk space and no sync.
 const HEALTH_STAMP: &str = "health-checked";
 /// The timeout of a health check that does not follow a reload.
@@ -96,7 +94,6 @@ pub struct MailServer<'a> {
     /// The console's `version`, which is the default health check.
     version: Option<String>,
     restart: Option<String>,
-    restore: Option<String>,
     has_loaded: Cell<bool>,
 }
 
@@ -107,33 +104,11 @@ impl<'a> MailServer<'a> {
         let health = health_command(context)?;
         let version = installed_console_command(context, VERSION_REQUEST)?;
         let restart = restart_command(context)?;
-        let restore = configured_command(context, RESTORE_VARIABLE)?;
-        Ok(Some(Self {
-            context,
-            reload,
-            health,
-            version,
-            restart,
-            restore,
-            has_loaded: Cell::default(),
-        }))
+        Ok(Some(Self { context, reload, health, version, restart, has_loaded: Cell::default() }))
     }
 
     pub fn can_restart(&self) -> bool {
         self.restart.is_some()
-    }
-
-    pub fn can_restore(&self) -> bool {
-        self.restore.is_some()
-    }
-
-    /// Runs the restore command, if there is one, and waits until the mail server is healthy.
-    pub fn restore(&self, time_limit: Duration) -> Result<(), Box<NodeFailure>> {
-        let Some(line) = &self.restore else { return Ok(()) };
-        self.context.emit(AgentEvent::Restoring);
-        let result = ShellCommand::new(self.context, RESTORE_VARIABLE, line).run(has_succeeded);
-        result.map_err(|failure| failure.at_stage(FailureStage::Reload))?;
-        self.wait_for_health(time_limit, || Ok(())).map(drop)
     }
 
     /// Has the mail server load the checked-out files. Each reload is killed after `time_limit`.

@@ -12,7 +12,6 @@ use ecconfigd_worktree::WorkingCopy;
 use git2::Oid;
 use serde::{Deserialize, Serialize};
 
-use super::confirm::MailServer;
 use super::console::known_product;
 use super::reload::reload_command;
 use super::shell::has_program;
@@ -51,10 +50,6 @@ pub fn record(
     before: ReleaseId,
     after: ReleaseId,
 ) -> bool {
-    // `ECCFG_RESTORE` has no commits.
-    if before.own == Id::ZERO || after.own == Id::ZERO {
-        return false;
-    }
     let before = commits_of(working_copy, before);
     let after = commits_of(working_copy, after);
     pending.take_if(|pending| pending.is_done());
@@ -101,8 +96,7 @@ fn new_node_directory(
     Ok(is_new.then_some(name))
 }
 
-/// Whether Momentum is installed on this node, or the new files configure it. A mail server with a configuration of its
-/// own is another one, even if its subcluster has Momentum's templates.
+/// Whether Momentum is installed on this node, or the new files configure it.
 fn uses_momentum(
     context: Context<'_>,
     working_copy: &WorkingCopy,
@@ -110,9 +104,6 @@ fn uses_momentum(
 ) -> Result<bool, Error> {
     if has_program(context, CONSOLE_PROGRAM) {
         return Ok(true);
-    }
-    if MailServer::of(context)?.is_some_and(|mail_server| mail_server.can_restore()) {
-        return Ok(false);
     }
     Ok(CommittedFiles::at(working_copy, commits)?.has_main_file(&own_profile(context)?))
 }

@@ -11,7 +11,7 @@ use crate::checkout::combine_packs;
 use crate::mail_server::reload::ReloadError;
 use crate::mail_server::traffic::MailCounters;
 use crate::mail_server::{duravip, reload, restart};
-use crate::rejection::{IncomingRevisions, UpdateRejection, WayBack};
+use crate::rejection::{IncomingRevisions, UpdateRejection};
 use crate::report::record_failure;
 use crate::state::{AgentState, ids};
 use crate::update::UpdateResult;
@@ -112,11 +112,7 @@ impl Run<'_> {
     fn rejection(&self, tree: NodeTree, failure: NodeFailure, is_repeat: bool) -> Error {
         let assignment = self.memory.assignment();
         let mut rejection = UpdateRejection::new(failure, self.incoming(tree));
-        if self.memory.current().is_earlier_configuration() {
-            rejection.way_back = WayBack::OwnConfiguration;
-        } else if self.live.tree.files == tree.files {
-            rejection.way_back = WayBack::None;
-        }
+        rejection.is_reverted = self.live.tree.files != tree.files;
         if tree.release != assignment.stable {
             rejection.rollout = Some(self.working_copy.own_checkout().subcluster.clone());
         }
@@ -126,10 +122,9 @@ impl Run<'_> {
     /// The revisions that `tree` adds to what the node runs without it.
     pub(super) fn incoming(&self, tree: NodeTree) -> IncomingRevisions {
         let snapshots = self.memory.snapshots().map(|(snapshot, _)| snapshot);
-        let others = [self.memory.current()].into_iter().chain(snapshots);
-        let mut others =
-            others.filter(|other| other.files != tree.files && !other.is_earlier_configuration());
-        let before = others.next().map_or(self.memory.assignment().stable, |other| other.release);
+        let mut known = [self.memory.current()].into_iter().chain(snapshots);
+        let other = known.find(|other| other.files != tree.files);
+        let before = other.map_or(self.memory.assignment().stable, |other| other.release);
         IncomingRevisions::between(self.working_copy, before.id(), tree.release.id())
     }
 

@@ -96,7 +96,6 @@ impl Run<'_> {
         };
         // A revert must go ahead even if the state cannot be written.
         let result = match copy {
-            _ if tree.is_earlier_configuration() => Ok(None),
             Some(_) if self.live.tree.is_same(tree) => Ok(None),
             Some(copy) => self.restore(copy, &mut installation),
             None if stored.is_err() && self.has_mail_server() => stored.map(|()| None),

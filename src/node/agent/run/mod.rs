@@ -381,7 +381,6 @@ impl Run<'_> {
                 Some(server) if server.can_restart() => MailServerControl::Restart,
                 Some(_) => MailServerControl::Reload,
             },
-            can_restore: mail_server.is_some_and(MailServer::can_restore),
         }
     }
 

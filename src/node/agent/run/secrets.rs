@@ -49,8 +49,8 @@ pub(super) fn prune(run: &Run<'_>) {
     if !SecretCache::of(paths).exists() {
         return;
     }
-    let known = run.memory.known_trees().filter(|tree| !tree.is_earlier_configuration());
-    let releases = known.map(|tree| tree.release).chain([run.memory.assignment().stable]);
+    let known = run.memory.known_trees().map(|tree| tree.release);
+    let releases = known.chain([run.memory.assignment().stable]);
     let commits =
         Vec::from_iter(releases.map(|release| commits_of(run.working_copy, release.id())));
     let retire = |unused: &[Vec<u8>]| redaction::retire(paths, unused);

@@ -69,18 +69,12 @@ impl Run<'_> {
             tree.edits = edits.all.map(|id| TreeEdits { id, are_tracked: false });
             self.memory.record_placed(tree);
         }
-        if !tree.is_earlier_configuration() {
-            let checked_out = checked_out(self.working_copy)?;
-            self.state.installed = Some(if is_untouched {
-                ScannedDirectory { checked_out, edits: edits.all, tree }
-            } else {
-                ScannedDirectory {
-                    checked_out,
-                    edits: None,
-                    tree: NodeTree { edits: None, ..tree },
-                }
-            });
-        }
+        let checked_out = checked_out(self.working_copy)?;
+        self.state.installed = Some(if is_untouched {
+            ScannedDirectory { checked_out, edits: edits.all, tree }
+        } else {
+            ScannedDirectory { checked_out, edits: None, tree: NodeTree { edits: None, ..tree } }
+        });
         self.live = ScannedDirectory::with_edits(
             self.working_copy,
             edits,
@@ -151,9 +145,6 @@ impl Run<'_> {
             };
             TrialFailure { outcome, cause }
         };
-        if self.memory.current().is_earlier_configuration() {
-            return mail_server.restore(time_limit).map_err(examine);
-        }
 
         let mut attempt = |method| {
             let mut loaded = mail_server.load(method, time_limit);
@@ -223,10 +214,9 @@ impl Run<'_> {
 
         // An undo may close any port. On a new node, only a person knows whether the ports of a distribution's default
         // configuration are receiving mail.
-        let is_new_node = self.memory.snapshots().next().is_none();
+        let is_new_node = !self.memory.has_confirmed();
         let may_hide = is_leaving || (is_new_node && self.update.mode.retries_rejected);
-        let before = if current.is_earlier_configuration() { tree } else { current };
-        let before = before.release.id();
+        let before = current.release.id();
         let mut baseline =
             take_baseline(context, self.working_copy, &rules, before, tree.release.id(), may_hide)?;
         // The site may trust the node's network, although a distribution's default or the undone change does not.

@@ -131,7 +131,6 @@ pub fn print_event(
                      {BROADCAST_REQUEST} {ANNOUNCE_REQUEST}`"
                 )),
         ),
-        AgentEvent::Restoring => output.info("Restoring the mail server's own configuration."),
         AgentEvent::Restarting => output.info("Restarting the mail server."),
         AgentEvent::RestartNeeded { reason } => {
             warn_and_log(output, format!("restart the mail server to apply {reason}"))

@@ -6,7 +6,7 @@ use ecconfigd_fleet::node::{
     StartedTrial, TrialOutcome,
 };
 
-use crate::host::{Edit, Effect, Files, Host, Releases, Scenario, Start, id, release};
+use crate::host::{Edit, Effect, Files, Host, Releases, Scenario, id, release};
 use crate::promises::{Observer, Verdict};
 
 /// A time after every bake time and backoff. Everything else happens at 0, which keeps the states finite.
@@ -72,8 +72,8 @@ pub struct World {
 impl World {
     pub fn new(scenario: &Scenario) -> Self {
         let host = Host::new(scenario.start);
-        let memory = if host.loaded == host.live {
-            NodeMemory::already_running("default", host.live.tree(), host.live.copy())
+        let memory = if scenario.start.has_snapshot() {
+            NodeMemory::already_running("default", host.loaded.tree(), host.loaded.copy())
         } else {
             NodeMemory::new("default", host.live.tree())
         };
@@ -116,7 +116,6 @@ impl World {
             } else {
                 MailServerControl::Reload
             },
-            can_restore: scenario.start == Start::Restore,
         }
     }
 
@@ -174,11 +173,8 @@ impl World {
     }
 
     fn swap(&mut self, tree: NodeTree) {
-        self.host.is_restored = tree.is_earlier_configuration();
-        if !self.host.is_restored {
-            self.host.live = Files::from_tree(tree);
-            self.host.is_touched = false;
-        }
+        self.host.live = Files::from_tree(tree);
+        self.host.is_touched = false;
     }
 
     /// Returns false if the node is killed.

@@ -15,8 +15,15 @@ pub enum Start {
     New,
     /// The directory is empty, and the mail server runs other files.
     Elsewhere,
-    /// The same, and `ECCFG_RESTORE` can bring those back.
-    Restore,
+    /// It runs the host's own files, whose snapshot has a placeholder commit. The directory has the stable release.
+    Adopted,
+}
+
+impl Start {
+    /// Whether the node starts with a snapshot of what the mail server runs.
+    pub fn has_snapshot(self) -> bool {
+        !matches!(self, Self::New | Self::Elsewhere)
+    }
 }
 
 /// What files do to the mail server, mildest first.
@@ -77,9 +84,6 @@ impl Files {
     }
 
     pub fn from_tree(tree: NodeTree) -> Self {
-        if tree.is_earlier_configuration() {
-            return Self::of(EARLIER);
-        }
         let number = |id: Id| id.as_bytes()[0] - 1;
         Self {
             release: number(tree.files),
@@ -98,7 +102,9 @@ pub fn id(number: u8) -> Id {
 }
 
 pub fn release(number: u8) -> Release {
-    let own = NumberedCommit { commit: id(number), revision: u64::from(number) + 1 };
+    // A placeholder commit has the number of the release that the node started with.
+    let revision = if number == EARLIER { 1 } else { u64::from(number) + 1 };
+    let own = NumberedCommit { commit: id(number), revision };
     Release { own, global: NumberedCommit { commit: id(100), revision: 1 } }
 }
 
@@ -131,8 +137,6 @@ pub struct Host {
     pub live: Files,
     /// Whether a person has written to the live directory since the node replaced it.
     pub is_touched: bool,
-    /// Whether `ECCFG_RESTORE` has run since the last load, so that the mail server does not read the live directory.
-    pub is_restored: bool,
     pub loaded: Files,
     /// Whether `loaded` has something that a person has written.
     pub is_loaded_by_hand: bool,
@@ -151,8 +155,8 @@ impl Host {
         let runs_live = matches!(start, Start::Identical | Start::Edited);
         Self {
             live,
-            is_touched: false,
-            is_restored: start == Start::Restore,
+            // As after a commit on the node, the directory has files that the node has not installed.
+            is_touched: start == Start::Adopted,
             loaded: if runs_live { live } else { Files::of(EARLIER) },
             is_loaded_by_hand: false,
             is_up: start != Start::New,
@@ -184,20 +188,15 @@ impl Host {
         !self.is_up && !scenario.can_restart
     }
 
-    /// What the mail server reads when it starts or reloads.
-    pub fn installed(&self) -> Files {
-        if self.is_restored { Files::of(EARLIER) } else { self.live }
-    }
-
     pub fn restart(&mut self, scenario: &Scenario) {
-        self.loaded = self.installed();
-        self.is_loaded_by_hand = self.is_touched && !self.is_restored;
+        self.loaded = self.live;
+        self.is_loaded_by_hand = self.is_touched;
         self.is_up = self.effect(scenario, self.loaded) < Effect::Bad;
     }
 
     /// Returns whether the command succeeds. It does for files that then kill the mail server.
     pub fn reload(&mut self, scenario: &Scenario) -> bool {
-        let is_accepted = self.is_up && self.effect(scenario, self.installed()) != Effect::Refused;
+        let is_accepted = self.is_up && self.effect(scenario, self.live) != Effect::Refused;
         if is_accepted {
             self.restart(scenario);
         }

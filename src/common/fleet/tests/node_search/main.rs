@@ -91,7 +91,8 @@ fn several_changes_without_disturbances() {
 fn first_contact() {
     Scope::with_restart(Start::Edited, 0, &[&[Templates], ANY]).check();
     Scope::with_restart(Start::Elsewhere, 0, &[&[Templates], ANY]).check();
-    Scope::with_restart(Start::Restore, 0, &[ANY, ANY]).check();
+    Scope::with_restart(Start::Adopted, 0, &[ANY, ANY]).check();
+    Scope::manual(Start::Adopted, 0, &[ANY, ANY]).check();
     Scope::manual(Start::New, 0, &[ANY, ANY]).check();
 }
 
@@ -109,7 +110,7 @@ fn large_scopes() {
         Scope::with_restart(Start::New, 1, &[ANY, ANY]),
         Scope::manual(Start::New, 1, &[ANY, ANY]),
         Scope::with_restart(Start::Elsewhere, 1, &[&[Templates], ANY]),
-        Scope::with_restart(Start::Restore, 1, &[ANY, ANY]),
+        Scope::with_restart(Start::Adopted, 1, &[ANY, ANY]),
     ] {
         scope.check();
     }

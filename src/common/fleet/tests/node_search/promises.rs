@@ -9,7 +9,7 @@ use ecconfigd_fleet::node::{NodeAction, NodeMemory, TrialOutcome};
 use ecconfigd_fleet::{NodeAssignment, node_state};
 
 use crate::agent::{LATER, Obstacle, Orders, World};
-use crate::host::{EARLIER, Edit, Effect, Files, Host, Releases, Scenario, Start, release};
+use crate::host::{EARLIER, Edit, Effect, Files, Host, Releases, Scenario, release};
 
 /// The error is the promise that is broken.
 pub type Verdict = Result<(), &'static str>;
@@ -46,7 +46,7 @@ pub struct Observer {
 
 impl Observer {
     pub fn new(scenario: &Scenario, host: &Host) -> Self {
-        let is_known = !matches!(scenario.start, Start::New | Start::Elsewhere);
+        let is_known = scenario.start.has_snapshot();
         let releases = Releases::from_iter(is_known.then_some(host.loaded.release));
         Self { has_run: releases, worked: releases, attempted: releases, ..Self::default() }
     }
@@ -162,7 +162,9 @@ impl Observer {
 
     /// Whether three releases have failed since the last confirmation, or one has killed the mail server.
     fn needs_retry(&self) -> bool {
-        let is_new = |release: &u8| *release != EARLIER && Some(*release) > self.last_confirmed;
+        // The host's own files count like the release that the node started with.
+        let position = |release: u8| if release == EARLIER { 0 } else { release };
+        let is_new = |release: &u8| Some(position(*release)) > self.last_confirmed;
         self.failed.iter().filter(is_new).count() >= 3
             || self.killers.iter().any(|release| is_new(&release))
     }
@@ -204,11 +206,8 @@ fn working_release(scenario: &Scenario, host: &Host) -> Option<u8> {
     works.then_some(host.loaded.release)
 }
 
-/// Checks what the node would report, and that a hold would stop it.
-pub fn check_state(scenario: &Scenario, world: &World) -> Verdict {
-    let World { host, orders, .. } = world;
-    let mut memory = world.memory.clone();
-    memory.record_health(host.is_healthy(), 0);
+/// The state that the servers would show for a node with this memory.
+fn reported_state(memory: &NodeMemory, host: &Host, orders: Orders) -> NodeState {
     let has_edits = host.live.edit.is_some() || memory.is_touched();
     let report = NodeReport {
         subcluster: "default".to_owned(),
@@ -223,7 +222,15 @@ pub fn check_state(scenario: &Scenario, world: &World) -> Verdict {
         retries: orders.retries,
         ..NodeAssignment::default()
     };
-    let state = node_state(&report, Duration::ZERO, &assignment).state;
+    node_state(&report, Duration::ZERO, &assignment).state
+}
+
+/// Checks what the node would report, and that a hold would stop it.
+pub fn check_state(scenario: &Scenario, world: &World) -> Verdict {
+    let World { host, orders, .. } = world;
+    let mut memory = world.memory.clone();
+    memory.record_health(host.is_healthy(), 0);
+    let state = reported_state(&memory, host, *orders);
     if matches!(state, NodeState::Ok | NodeState::Drift) {
         let is_loaded = host.loaded.release == orders.assigned
             && (state == NodeState::Drift || host.loaded.edit.is_none());
@@ -247,7 +254,7 @@ pub fn check_ending(scenario: &Scenario, worlds: &[World], obstacle: Option<Obst
     if is_still && if needs_person { host.is_touched } else { host.is_loaded_by_hand } {
         return Ok(());
     }
-    if memory.awaits_start() && Some(host.installed().release) == host.broken {
+    if memory.awaits_start() && Some(host.live.release) == host.broken {
         return Ok(());
     }
 
@@ -269,18 +276,25 @@ pub fn check_ending(scenario: &Scenario, worlds: &[World], obstacle: Option<Obst
         .iter()
         .any(|release| !orders.withdrawn.has(*release) && !observer.unlucky.has(*release))
     {
-        let has_left = !orders.withdrawn.has(host.loaded.release)
-            && !orders.withdrawn.has(host.installed().release);
+        let has_left =
+            !orders.withdrawn.has(host.loaded.release) && !orders.withdrawn.has(host.live.release);
         require(has_left, "a node leaves a withdrawn release")?;
+    }
+
+    let is_on_first_snapshot = scenario.start.has_snapshot() && host.loaded.release == EARLIER;
+    if is_on_first_snapshot && is_well && worlds[0].can_build(obstacle) {
+        require(
+            reported_state(memory, host, *orders) == NodeState::Failed,
+            "a node that stays on the host's own files reports failed",
+        )?;
     }
 
     let is_good = host.effect(scenario, Files::of(orders.assigned)) == Effect::Good
         && !observer.unlucky.has(orders.assigned)
         && !observer.needs_retry()
         && observer.suspects.iter().all(|release| Some(release) <= observer.last_confirmed);
-    // Only a snapshot that the node may keep takes edits out of the live directory. `ECCFG_RESTORE` leaves that alone.
-    let can_remove_edits =
-        working.iter().any(|release| *release != EARLIER && !orders.withdrawn.has(*release));
+    // Only a snapshot that the node may keep takes edits out of the live directory.
+    let can_remove_edits = working.iter().any(|release| !orders.withdrawn.has(*release));
     let has_bad_edit =
         worlds.iter().any(|world| matches!(world.host.live.edit, Some(Edit::Bad | Edit::Late)));
     if is_good

@@ -6,7 +6,7 @@ use ecconfigd_fleet::node::{
 };
 
 use crate::agent::{Orders, World};
-use crate::host::{Edit, Effect, Files, Releases, Scenario, Start, id, release};
+use crate::host::{EARLIER, Edit, Effect, Files, Releases, Scenario, Start, id, release};
 
 /// A node with a `confirm` time of 60 seconds, which has confirmed release 0 and is watching release 1.
 struct Node {
@@ -144,6 +144,27 @@ fn new_node_returns_to_a_rejected_stable_release_if_nothing_else_works() {
     node.settle();
 
     assert_eq!(node.world.host.loaded, Files::of(0));
+}
+
+#[test]
+fn adopted_node_keeps_its_first_snapshot_until_a_retry_or_another_release() {
+    let effects = vec![Effect::Refused, Effect::Good];
+    let scenario = Scenario { start: Start::Adopted, can_restart: true, effects };
+    let mut node = Node { world: World::new(&scenario), scenario };
+    node.settle();
+    node.settle();
+    assert_eq!([node.world.host.live, node.world.host.loaded], [Files::of(EARLIER); 2]);
+    assert_eq!(node.checks("+++"), NodeAction::Nothing);
+    assert!(node.world.memory.has_rejected_assignment(true) && !node.world.memory.has_confirmed());
+
+    let retry = Orders { retries: 1, ..Orders::default() };
+    let fix = Orders { assigned: 1, stable: 1, ..Orders::default() };
+    for orders in [retry, fix] {
+        let mut world = node.world.clone();
+        world.assign(orders);
+        let expected = NodeAction::Try(Files::of(orders.assigned).tree());
+        assert_eq!(world.decide(&node.scenario, None, 0), expected);
+    }
 }
 
 #[test]
