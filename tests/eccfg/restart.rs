@@ -185,6 +185,15 @@ fn new_node_directory_needs_no_restart_of_another_mail_server() {
 }
 
 #[test]
+fn templates_cause_no_restart_on_a_node_with_only_other_services() {
+    let (_server, clone, machine) = site();
+    machine.add_service("postfix");
+    clone.push_file("mta1/postfix/main.cf", "biff = no\n");
+    machine.ok("pull");
+    assert_eq!(state(&machine), "ok");
+}
+
+#[test]
 fn options_of_other_nodes_are_not_reported() {
     let (_server, clone, machine) = site();
     clone.push_file("mta2/ecelerity.conf", "SpoolBase = \"/mta2\"\n");

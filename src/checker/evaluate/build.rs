@@ -26,7 +26,7 @@ use super::tree::{
     Entry, GapData, IncludeData, Instance, InstanceStep, OptionData, ROOT, Read, StanzaData,
     StatementRun, Tree, UNREAD, Walk, tree_key,
 };
-use super::{GapCause, NodeSet, Nodes, StatementScope};
+use super::{GapCause, NO_MAIN_FILE, NodeSet, Nodes, StatementScope};
 use crate::options::{OptionScope, OptionSpec, specs};
 
 /// The key of the top level, from which all other keys are derived.
@@ -270,6 +270,7 @@ impl<'l, 'i> Builder<'l, 'i> {
         };
         match target {
             Ok(target) => self.read_target(&mut walker, target, None),
+            Err(_) if main_file == NO_MAIN_FILE => {}
             Err(GapCause::Missing) => self.add_gap(&mut walker, GapCause::NoMainFile, None, None),
             Err(cause) => self.add_gap(&mut walker, cause, None, None),
         }

@@ -13,6 +13,7 @@ use ecconfigd_momentum::config::Span;
 
 use super::assume::{NodeWithoutDirectory, candidates, directories, known_and_assumed_nodes};
 use super::build::{Detail, build};
+use super::installed::{InstalledFile, installed_files};
 use super::search::{Inventory, Linker, Links};
 use super::source::{Source, narrow, option_key};
 use super::tree::{GapData, ROOT, Tree, Walk};
@@ -150,6 +151,8 @@ pub struct Configurations {
     pub mail_server: Configuration,
     /// The cluster manager's configuration, as if every node ran one. It numbers its nodes independently.
     pub manager: Configuration,
+    /// The files of the services on the mail server's nodes, by path. A secret has the name of its plaintext.
+    pub installed: BTreeMap<String, InstalledFile>,
 }
 
 impl Configurations {
@@ -183,6 +186,8 @@ impl Configurations {
         let (server_tree, server_nodes) = read_program(None);
         let (manager_tree, manager_nodes) = read_program(Some(MANAGER_MAIN_FILE));
 
+        let installed = installed_files(&inventory, &server_nodes);
+
         let links = Arc::new(linker.resolved);
         let mail_server = Configuration {
             inventory: Arc::clone(&inventory),
@@ -191,7 +196,7 @@ impl Configurations {
             nodes: server_nodes,
         };
         let manager = Configuration { inventory, links, tree: manager_tree, nodes: manager_nodes };
-        Self { mail_server, manager }
+        Self { mail_server, manager, installed }
     }
 
     /// Whether [`Self::read`] loaded this file. That includes files that it only needed to infer the nodes.
@@ -203,6 +208,19 @@ impl Configurations {
     /// Whether the mail server or the cluster manager reads this file as configuration on any node.
     pub fn is_read(&self, path: &str) -> bool {
         !self.mail_server.readers(path).is_empty() || !self.manager.readers(path).is_empty()
+    }
+
+    /// The mail server's nodes that read this file as configuration, or install it for a service.
+    pub fn users(&self, path: &str) -> NodeSet {
+        let mut users = self.mail_server.readers(path).clone();
+        let installed = self.installed.get(path.strip_suffix(SUFFIX).unwrap_or(path));
+        users |= installed.map_or(NodeSet::EMPTY, |file| &file.users);
+        users
+    }
+
+    /// Whether the file has [`Self::users`], or the cluster manager reads it.
+    pub fn is_used(&self, path: &str) -> bool {
+        self.is_read(path) || !self.users(path).is_empty()
     }
 }
 

@@ -8,6 +8,7 @@
 //! | `nodes`, `id_set` | the nodes, their search paths, and sets of nodes |
 //! | `search` | finds files along a search path, and loads those that are read |
 //! | `tree`, `build` | the merged tree, and how it is built within a budget |
+//! | `installed` | the files that nodes install for other services, such as Postfix |
 //! | `size` | estimates the memory of a tree |
 //! | `assume` | infers nodes from the directories |
 //! | `configuration`, `stanza` | queries about files, and about stanzas and options |
@@ -27,6 +28,7 @@ mod build;
 mod configuration;
 mod diff;
 mod id_set;
+mod installed;
 mod nodes;
 pub mod options;
 mod resolve;
@@ -49,7 +51,8 @@ pub use diff::{
     effective_diff,
 };
 pub use id_set::IdSet;
-pub use nodes::{MAIN_FILE, MANAGER_MAIN_FILE, NodeId, NodeProfile, NodeSet, Nodes};
+pub use installed::InstalledFile;
+pub use nodes::{MAIN_FILE, MANAGER_MAIN_FILE, NO_MAIN_FILE, NodeId, NodeProfile, NodeSet, Nodes};
 pub use resolve::{
     Chain, DomainPattern, Doubt, OptionQuery, PatternError, QueryError, QueryScope, Resolved,
     Resolver, network,

@@ -11,6 +11,8 @@ use crate::id_set::{IdSet, set_member};
 pub const MAIN_FILE: &str = "ecelerity.conf";
 /// The first file that the cluster manager reads.
 pub const MANAGER_MAIN_FILE: &str = "eccluster.conf";
+/// The main file of a node that has only other services, and so reads nothing as Momentum's configuration.
+pub const NO_MAIN_FILE: &str = "/dev/null";
 /// The first directory of the default search path, which contains the working copy.
 pub(super) const ETC: &str = "/opt/msys/ecelerity/etc";
 /// The last directory of the default search path.
@@ -31,6 +33,8 @@ pub struct NodeProfile {
     pub search_path: Vec<String>,
     /// The mail server's main file: an absolute path, or one that is looked up along the search path.
     pub main_file: String,
+    /// The top-level names that the node installs for its services, such as `postfix`.
+    pub installed_names: Vec<String>,
     /// Whether the node is only inferred from the files, and so may not exist.
     pub is_assumed: bool,
 }
@@ -50,6 +54,7 @@ impl NodeProfile {
                 .filter_map(|directory| absolute(WORKING_COPY, directory))
                 .collect(),
             main_file: main_file.filter(|file| !file.is_empty()).unwrap_or(MAIN_FILE).to_owned(),
+            installed_names: Vec::new(),
             is_assumed: false,
         }
     }

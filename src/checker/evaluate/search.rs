@@ -132,7 +132,7 @@ impl Inventory {
     }
 
     /// The length of a directory's prefix in paths, and the files below it at any depth.
-    fn below(&self, directory: &str) -> (usize, Range<usize>) {
+    pub(super) fn below(&self, directory: &str) -> (usize, Range<usize>) {
         let prefix = if directory.is_empty() { String::new() } else { format!("{directory}/") };
         let start = self.paths.partition_point(|path| *path < prefix);
         let count = self.paths[start..].partition_point(|path| path.starts_with(&prefix));

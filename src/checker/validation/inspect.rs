@@ -121,8 +121,7 @@ pub fn inspect(
         }
         SiteQuery::Files => {
             let site = Site::read_configuration(&files)?;
-            let configuration = site.configuration();
-            InspectionResult::Files(files_of(configuration, only_node(configuration)?))
+            InspectionResult::Files(files_of(&site, only_node(site.configuration())?))
         }
         SiteQuery::Unused => {
             let site = Site::read(&files)?;
@@ -214,8 +213,8 @@ pub struct FileReaders {
 
 /// Which of the `known` nodes read the `changed` paths, before or after the change.
 ///
-/// Only includes can be followed. If no node includes a changed file, any node may read one, unless it is in another
-/// node's directory.
+/// Only includes and the files of services are known. If no node uses a changed file in these ways, any node may read
+/// one, unless it is in another node's directory.
 pub fn file_readers(
     before: &dyn Files,
     after: &dyn Files,
@@ -226,18 +225,17 @@ pub fn file_readers(
     let mut not_included = changed.clone();
     for files in [after, before] {
         let site = Site::read_configuration(&ForNodes { files, nodes: known, are_all: false })?;
-        let configuration = site.configuration();
-        let nodes = configuration.nodes();
+        let nodes = site.configuration().nodes();
         let known = nodes.known();
         let mut seen: HashSet<NodeSet> = HashSet::new();
         for path in &not_included {
-            let readers = configuration.readers(path) & &known;
+            let readers = &site.configurations.users(path) & &known;
             if seen.insert(readers.clone()) {
                 let nodes = readers.iter().map(|node| nodes[node].name.clone()).collect();
                 found.push(FileReaders { path: path.clone(), nodes });
             }
         }
-        not_included.retain(|path| !site.configurations.is_read(path));
+        not_included.retain(|path| !site.configurations.is_used(path));
     }
     found.retain(|file| !file.nodes.is_empty());
     if !found.is_empty() {
@@ -348,8 +346,9 @@ fn failed_includes(
     failed
 }
 
-/// Lists the files that a node reads, and in between the includes that lead to no file.
-fn files_of(configuration: &Configuration, node: NodeId) -> FileList {
+/// Lists the files that a node reads, and in between the includes that lead to no file. Those of its services follow.
+fn files_of(site: &Site, node: NodeId) -> FileList {
+    let configuration = site.configuration();
     let mut files = Vec::new();
     let mut omitted = 0;
     let mut add = |path: &str, depth, include: Option<_>, cause: Option<GapCause>| {
@@ -382,6 +381,10 @@ fn files_of(configuration: &Configuration, node: NodeId) -> FileList {
         for gap in gaps.iter().rev() {
             add(gap.path, depth, gap.include, Some(gap.cause));
         }
+    }
+    let installed = site.configurations.installed.iter();
+    for (path, _) in installed.filter(|(_, file)| file.users.contains(node)) {
+        add(path, 0, None, configuration.is_secret(path).then_some(GapCause::Secret));
     }
 
     let NodeProfile { name, search_path, .. } = configuration.nodes()[node].clone();
@@ -422,6 +425,8 @@ pub fn effective_diff(
 
 #[cfg(test)]
 mod tests {
+    use ecconfigd_evaluate::NO_MAIN_FILE;
+
     use super::*;
     use crate::tests::TestFiles;
 
@@ -470,6 +475,66 @@ mod tests {
         }
         assert!(matches!(of(Some("../mta2")), Err(InspectionError::InvalidNode(_))));
         assert!(matches!(of(None), Err(InspectionError::NodeRequired(_))));
+    }
+
+    #[test]
+    fn nodes_use_the_files_that_they_install() {
+        let files = TestFiles::new(&[
+            ("default/postfix/main.cf", "a"),
+            ("default/postfix/key.age", "encrypted"),
+            ("default/opendkim.conf", "Syslog yes"),
+            ("default/aliases", "a"),
+            ("MTA1/postfix/main.cf", "b"),
+            ("mta2/postfix/main.cf.append", "c"),
+        ]);
+        let node = |name, main_file, names: &str| NodeProfile {
+            installed_names: names.split(' ').map(str::to_owned).collect(),
+            ..NodeProfile::new(name, None, main_file)
+        };
+        let known = [
+            node("mta1", Some(NO_MAIN_FILE), "postfix"),
+            node("mta2", Some(NO_MAIN_FILE), "postfix"),
+            node("mta3", None, "opendkim.conf"),
+        ];
+
+        let momentum = files.clone().with(&[("default/ecelerity.conf", "#")]);
+        for (path, expected) in [
+            ("default/postfix/main.cf", "mta2"),
+            ("default/postfix/key.age", "mta1 mta2"),
+            ("MTA1/postfix/main.cf", "mta1"),
+            ("default/opendkim.conf", "mta3"),
+            ("default/ecelerity.conf", "mta3"),
+        ] {
+            let found = file_readers(&momentum, &momentum, &[path.into()].into(), &known).unwrap();
+            let nodes = found.into_iter().flat_map(|file| file.nodes);
+            assert_eq!(Vec::from_iter(nodes).join(" "), expected, "{path}");
+        }
+
+        let of = |node| listed(inspect(&files, &known, Some(node), &SiteQuery::Files).unwrap());
+        let key = "0 default/postfix/key secret";
+        assert_eq!(of("mta1"), ["0 MTA1/postfix/main.cf ok", key]);
+        let appended = [key, "0 default/postfix/main.cf ok", "0 mta2/postfix/main.cf.append ok"];
+        assert_eq!(of("mta2"), appended);
+        assert_eq!(of("mta3"), ["0 ecelerity.conf not found", "0 default/opendkim.conf ok"]);
+
+        let without_mta2 = [known[0].clone(), known[2].clone()];
+        let found = inspect(&files, &without_mta2, None, &SiteQuery::Unused).unwrap();
+        let InspectionResult::Unused { unused } = found.result else { panic!("not unused files") };
+        let unused = unused.iter().map(|file| (file.path.as_str(), file.hidden_by.as_deref()));
+        let expected = [
+            ("default/aliases", None),
+            ("default/postfix/main.cf", Some("MTA1/postfix/main.cf")),
+            ("mta2/postfix/main.cf.append", None),
+        ];
+        assert_eq!(Vec::from_iter(unused), expected);
+
+        let changed = ["default/opendkim.conf".to_owned()];
+        let diff = inspect_change(&momentum, &momentum, &changed, &known, None).unwrap();
+        let notes = Vec::from_iter(diff.notes.into_iter().map(|note| note.text));
+        assert_eq!(
+            notes,
+            ["changed files of services, which were not compared: default/opendkim.conf"]
+        );
     }
 
     #[test]

@@ -36,7 +36,7 @@ pub enum InspectionResult {
     },
 }
 
-/// The configuration files that one node's mail server reads.
+/// The configuration files that one node's mail server reads, and those that it installs for its services.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FileList {
     /// The node's name. Empty for any node without a directory.
@@ -56,7 +56,7 @@ pub struct ListedFile {
     pub path: String,
     /// The number of includes that lead to it.
     pub depth: usize,
-    /// The statement that names it, as `FILE:LINE`. `None` for the main file.
+    /// The statement that names it, as `FILE:LINE`. `None` for the main file and the files of services.
     pub included_at: Option<String>,
     /// Why its content is unknown, such as `not found`.
     pub problem: Option<String>,

@@ -187,6 +187,9 @@ pub struct NodeStatus {
     /// The mail server's `CONFFILE`, unless it is the default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub main_file: Option<String>,
+    /// The top-level names that the node installs for its services, such as `postfix` and `aliases`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub installed_names: Vec<String>,
     /// The node's recent mail traffic, as one interval at most. Its times are in seconds before `seen`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub traffic: Option<Box<TrafficReport>>,

@@ -16,6 +16,10 @@ const MAX_VERSION: usize = 32;
 const MAX_SUBCLUSTER: usize = 255;
 const MAX_SEARCH_PATH: usize = 512;
 const MAX_MAIN_FILE: usize = 128;
+const MAX_INSTALLED_NAME: usize = 64;
+
+/// Maximum number of names that a node installs.
+const MAX_INSTALLED_NAMES: usize = 32;
 
 /// One node's report.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -63,6 +67,9 @@ pub struct NodeReport {
     /// The mail server's `CONFFILE`, unless it is the default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub main_file: Option<String>,
+    /// The top-level names that the node installs for its services, such as `postfix` and `aliases`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub installed_names: Vec<String>,
     /// The node's mail traffic, if it has counters.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub traffic: Option<Box<TrafficReport>>,
@@ -90,8 +97,12 @@ impl NodeReport {
     }
 
     /// Shortens or drops what exceeds a limit. Rejecting the report would hide a node just when it has failed.
-    fn bounded(self) -> Self {
+    fn bounded(mut self) -> Self {
         let line = |text: String| shorten_to_bytes(&printable_line(&text), MAX_TEXT);
+        self.installed_names.retain(|name| is_plain(name, MAX_INSTALLED_NAME));
+        self.installed_names.truncate(MAX_INSTALLED_NAMES);
+        // Nodes with the same services then have equal lists, and count once toward the servers' limits.
+        self.installed_names.sort();
         Self {
             version: shorten_to_bytes(&printable_line(&self.version), MAX_VERSION),
             error: self.error.map(|error| line(mask(&error).to_string())),
@@ -225,6 +236,15 @@ mod tests {
     }
 
     #[test]
+    fn installed_names_are_sorted_and_bounded() {
+        let names = ["b", "", "\x1b[2J", &"x".repeat(MAX_INSTALLED_NAME + 1), "a"];
+        assert_eq!(received("installed_names", names).unwrap(), json!(["a", "b"]));
+        let many = Vec::from_iter((0..99).map(|number| number.to_string()));
+        let kept = received("installed_names", many).unwrap();
+        assert_eq!(kept.as_array().unwrap().len(), MAX_INSTALLED_NAMES);
+    }
+
+    #[test]
     fn largest_report_fits_and_keeps_its_output_and_traffic() {
         let count = Some(u32::MAX.into());
         let counts = TrafficCounts {
@@ -248,6 +268,8 @@ mod tests {
                 body[field] = json!(text);
             }
             body["search_path"] = json!("\"".repeat(MAX_SEARCH_PATH));
+            let names = (0..99).map(|number| format!("{number:\"<MAX_INSTALLED_NAME$}"));
+            body["installed_names"] = names.collect();
             body["failure"] = json!({ "command": text, "output": vec![letter.repeat(41); 200] });
             body["traffic"] = json!({ "intervals": intervals, "error": text });
             let sent = serde_json::from_value::<NodeReport>(body).unwrap().to_json();

@@ -54,7 +54,7 @@ pub use mail_server::reload::{ReloadError, is_enabled as is_reload_enabled, relo
 pub use mail_server::shell::{CommandFailure, ShellCommand};
 pub use node::environment::NodeEnvironment;
 pub use node::identity::NodeIdentity;
-pub use node::profile::{custom_profile, ignored_variables, own_profile};
+pub use node::profile::{ignored_variables, own_profile};
 pub use node::settings::settings_at;
 pub use preview::preview_pull;
 pub use pull::pull;

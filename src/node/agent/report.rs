@@ -18,6 +18,7 @@ use crate::mail_server::confirm::health_age;
 use crate::mail_server::console::is_manager;
 use crate::mail_server::reload::reload_command;
 use crate::mail_server::restart::PendingRestart;
+use crate::mail_server::services::installed_names;
 use crate::mail_server::{duravip, traffic};
 use crate::node::identity::NodeIdentity;
 use crate::node::moment;
@@ -142,6 +143,7 @@ fn build(
         agent,
         search_path,
         main_file,
+        installed_names: installed_names(context),
         traffic,
     }))
 }

@@ -139,6 +139,8 @@ pub(super) fn add_files(
         let is_read = sites.iter().any(|site| site.is_read(path));
         let heading = if path.ends_with(SUFFIX) {
             "changed secrets, which were not compared"
+        } else if !is_read && sites.iter().any(|site| site.is_used(path)) {
+            "changed files of services, which were not compared"
         } else if !is_read {
             match kind {
                 ChangedFileKind::Script => "changed scripts, which were not compared",

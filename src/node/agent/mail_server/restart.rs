@@ -96,7 +96,7 @@ fn new_node_directory(
     Ok(is_new.then_some(name))
 }
 
-/// Whether Momentum is installed on this node, or the new files configure it.
+/// Whether Momentum is installed on this node, or the new files configure it and the node has no other services.
 fn uses_momentum(
     context: Context<'_>,
     working_copy: &WorkingCopy,

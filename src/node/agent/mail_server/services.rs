@@ -46,3 +46,8 @@ pub fn with_services(
 pub fn command_name<'a>(variable: &'a str, line: &str) -> &'a str {
     if line.contains(HELPER) && !line.contains("|| exit") { HELPER } else { variable }
 }
+
+/// The top-level names that this node uses for its services. An invalid description is reported as the node's failure.
+pub fn installed_names(context: Context<'_>) -> Vec<String> {
+    adopted(context).unwrap_or_default().iter().flat_map(Service::names).collect()
+}

@@ -1,21 +1,30 @@
 //! The search path and main file of this node.
 
-use ecconfigd_evaluate::NodeProfile;
+use ecconfigd_base::service_files::SHARED;
+use ecconfigd_evaluate::{NO_MAIN_FILE, NodeProfile};
 use ecconfigd_momentum::Environment;
-use ecconfigd_momentum::assumptions::{MAIN_FILE_VARIABLE, SEARCH_PATH_VARIABLE};
+use ecconfigd_momentum::assumptions::{CONSOLE_PROGRAM, MAIN_FILE_VARIABLE, SEARCH_PATH_VARIABLE};
 
+use crate::mail_server::services::installed_names;
+use crate::mail_server::shell::has_program;
 use crate::report::node_name;
 use crate::{Context, Error};
 
 /// The variables that determine which files the mail server reads.
 const VARIABLES: [&str; 2] = [SEARCH_PATH_VARIABLE, MAIN_FILE_VARIABLE];
 
-/// This node, as its `environment` file describes it. The caller's environment is not the mail server's.
+/// This node, as its `environment` file and services describe it. The caller's environment is not the mail server's.
 pub fn own_profile(context: Context<'_>) -> Result<NodeProfile, Error> {
     let [search_path, main_file] =
         own_variables(context)?.map(|variable| variable.filter(|value| !needs_shell(value)));
     let name = node_name(context)?.unwrap_or_default();
-    Ok(NodeProfile::new(&name, search_path.as_deref(), main_file.as_deref()))
+    let installed_names = installed_names(context);
+    let mut profile = NodeProfile::new(&name, search_path.as_deref(), main_file.as_deref());
+    // The subcluster may have Momentum's files, such as the templates, although this node has no Momentum.
+    if !installed_names.is_empty() && !has_program(context, CONSOLE_PROGRAM) {
+        profile = NodeProfile::new(&name, Some(&format!("{name}:{SHARED}")), Some(NO_MAIN_FILE));
+    }
+    Ok(NodeProfile { installed_names, ..profile })
 }
 
 /// The variables that [`own_profile`] ignores, because only a shell could expand their values.

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use ecconfigd_api::SmtpListener;
-use ecconfigd_evaluate::{MANAGER_MAIN_FILE, NodeProfile};
+use ecconfigd_evaluate::{MANAGER_MAIN_FILE, NO_MAIN_FILE, NodeProfile};
 use ecconfigd_momentum::answers::Product;
 use ecconfigd_validation::{
     FileAnalysis, Files, Format, RestartNeeded, Site, analyze, restarts_of, smtp_listeners,
@@ -43,11 +43,12 @@ impl<'a> CommittedFiles<'a> {
         Ok(Self { working_copy, commits, files })
     }
 
-    /// Whether any directory has the main file of this node's mail server, or of the cluster manager.
+    /// Whether the node may run Momentum, and any directory has the main file of its mail server or manager.
     pub fn has_main_file(&self, node: &NodeProfile) -> bool {
         let names =
             [node.main_file.as_str(), MANAGER_MAIN_FILE].map(|path| Path::new(path).file_name());
-        self.files.keys().any(|path| names.contains(&Path::new(path).file_name()))
+        let is_main_file = |path| names.contains(&Path::new(path).file_name());
+        node.main_file != NO_MAIN_FILE && self.files.keys().any(is_main_file)
     }
 
     /// The node's ESMTP listeners.

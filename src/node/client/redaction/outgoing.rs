@@ -35,6 +35,7 @@ impl RedactedReport {
             version: _,
             search_path: _,
             main_file: _,
+            installed_names: _,
             // These have no text.
             instance: _,
             health_age: _,

@@ -51,8 +51,9 @@ pub fn loaded_release(row: &NodeStatus) -> Option<[u64; 2]> {
 
 /// One profile for each node.
 pub fn profiles(rows: Vec<NodeStatus>) -> Vec<NodeProfile> {
-    let profile = |row: &NodeStatus| {
-        NodeProfile::new(&row.node, row.search_path.as_deref(), row.main_file.as_deref())
+    let profile = |row: NodeStatus| NodeProfile {
+        installed_names: row.installed_names,
+        ..NodeProfile::new(&row.node, row.search_path.as_deref(), row.main_file.as_deref())
     };
-    rows.iter().map(profile).collect()
+    rows.into_iter().map(profile).collect()
 }

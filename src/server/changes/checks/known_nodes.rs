@@ -9,7 +9,7 @@ use ecconfigd_momentum::GLOBAL;
 
 /// Maximum number of known nodes in a subcluster.
 pub(super) const MAX_KNOWN_NODES: usize = 2_000;
-/// Maximum number of distinct search paths and main files in a subcluster, disregarding the node's own directory.
+/// Maximum number of distinct search paths, main files and services in a subcluster, without the node's directory.
 const MAX_CUSTOM_PROFILES: usize = 32;
 
 /// The nodes of a subcluster, ordered by name. `reports` has the most trustworthy first, because later ones are ignored
@@ -31,21 +31,24 @@ pub fn known_nodes<'r>(
 struct NodeSelection {
     nodes: BTreeMap<String, NodeProfile>,
     /// The custom profiles so far, without the nodes' names.
-    custom: HashSet<(Vec<String>, String)>,
+    custom: HashSet<(Vec<String>, String, Vec<String>)>,
 }
 
 impl NodeSelection {
-    fn add(&mut self, NodeReport { node, search_path, main_file, .. }: &NodeReport) {
+    fn add(&mut self, report: &NodeReport) {
+        let NodeReport { node, search_path, main_file, .. } = report;
         if self.nodes.len() == MAX_KNOWN_NODES || self.nodes.contains_key(node) {
             return;
         }
-        let profile = NodeProfile::new(node, search_path.as_deref(), main_file.as_deref());
+        let mut profile = NodeProfile::new(node, search_path.as_deref(), main_file.as_deref());
+        profile.installed_names.clone_from(&report.installed_names);
         if is_custom(&profile) {
             let shared = profile.search_path.iter().map(|dir| match dir.rsplit_once('/') {
                 Some((parent, name)) if name.eq_ignore_ascii_case(node) => format!("{parent}/"),
                 _ => dir.clone(),
             });
-            let shared = (shared.collect(), profile.main_file.clone());
+            let names = profile.installed_names.clone();
+            let shared = (shared.collect(), profile.main_file.clone(), names);
             if self.custom.len() == MAX_CUSTOM_PROFILES && !self.custom.contains(&shared) {
                 return;
             }

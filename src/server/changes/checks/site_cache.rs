@@ -5,7 +5,7 @@ use std::io;
 use std::sync::Arc;
 
 use ecconfigd_evaluate::NodeProfile;
-use ecconfigd_momentum::config::Severity;
+use ecconfigd_momentum::config::{Code, Diagnostic, Severity};
 use ecconfigd_repository::Error;
 use ecconfigd_settings::ValidationSettings;
 use ecconfigd_validation::{Files, Report, Site, validate_change};
@@ -110,12 +110,14 @@ impl CheckCaches {
         let nodes: Vec<_> = names.map(|name| NodeProfile::new(&name, None, None)).collect();
         let change = compare_for(&nodes)?;
         let mut found = change.iter().flat_map(|change| &change.report.diagnostics);
-        if nodes.is_empty() || found.all(|found| found.diagnostic.severity == Severity::Note) {
+        let is_certain =
+            |found: &Diagnostic| found.severity == Severity::Note && found.code != Code::UnreadFile;
+        if nodes.is_empty() || found.all(|found| is_certain(&found.diagnostic)) {
             return Ok(change);
         }
 
-        // A node with its own search path may find what seems to be missing. Only the reports have that path, and
-        // collecting them takes too long to do for every change.
+        // A node with its own search path may find what seems to be missing, and a service may use what seems to be
+        // unread. Only the reports show that, and collecting them takes too long to do for every change.
         let mut reported = cluster.reported_profiles(subcluster);
         let as_reported =
             |node: &NodeProfile| reported.remove(&node.name).unwrap_or_else(|| Some(node.clone()));
@@ -183,7 +185,6 @@ fn next_site(
 mod tests {
     use std::collections::BTreeMap;
 
-    use ecconfigd_momentum::config::Code;
     use git2::Repository;
     use proptest::collection::vec;
     use proptest::prelude::*;

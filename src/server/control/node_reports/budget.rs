@@ -98,7 +98,7 @@ fn size(received: &ReceivedReport) -> usize {
         &report.search_path,
         &report.main_file,
     ];
-    let names = [&report.node, &report.subcluster, &report.version];
+    let names = (&report.node, &report.subcluster, &report.version, &report.installed_names);
     let parts = (names, texts, &report.failure, &received.secret_failure, &report.traffic);
     ROW_BYTES + serde_json::to_vec(&parts).map_or(0, |json| json.len())
 }

@@ -118,6 +118,7 @@ fn write_list(
             version: report.version.clone(),
             search_path: report.search_path.clone().filter(|_| may_read),
             main_file: report.main_file.clone().filter(|_| may_read),
+            installed_names: if may_read { report.installed_names.clone() } else { Vec::new() },
             traffic: report.traffic.clone().filter(|_| may_read),
         }
     });

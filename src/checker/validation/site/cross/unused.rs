@@ -29,7 +29,7 @@ pub struct UnusedFile<'s> {
 }
 
 impl Site {
-    /// The files that neither the mail server nor the cluster manager uses, in alphabetical order. Hidden files and the
+    /// The files that no mail server, service or cluster manager uses, in alphabetical order. Hidden files and the
     /// files of the product's other programs are left out. A file may still be used by something that cannot be
     /// followed, such as a secret, an include outside the repository, or a path that a script computes.
     pub fn unused_files(&self) -> Vec<UnusedFile<'_>> {
@@ -38,19 +38,12 @@ impl Site {
 }
 
 fn unused<'s>(server: &Survey<'s>, manager: &Survey<'s>) -> Vec<UnusedFile<'s>> {
-    let mut paths = Vec::new();
-    // Both configurations list the same files in the same order.
-    let files = server.configuration.files().zip(manager.configuration.files());
-    for ((path, server_readers), (_, manager_readers)) in files {
-        let is_used = !server_readers.is_empty()
-            || !manager_readers.is_empty()
-            || server.refers_to(path)
-            || manager.refers_to(path)
-            || is_for_other_program(path);
-        if !is_used {
-            paths.push(path);
-        }
-    }
+    let configurations = &server.site.configurations;
+    let mut paths = Vec::from_iter(server.configuration.files().map(|(path, _)| path));
+    paths.retain(|path| {
+        let is_referred_to = server.refers_to(path) || manager.refers_to(path);
+        !is_referred_to && !configurations.is_used(path) && !is_for_other_program(path)
+    });
     if paths.is_empty() {
         return Vec::new();
     }
@@ -62,7 +55,8 @@ fn unused<'s>(server: &Survey<'s>, manager: &Survey<'s>) -> Vec<UnusedFile<'s>> 
     let hider = |path: &'s str| {
         let directory = path.rsplit_once('/').map_or("", |(directory, _)| directory);
         let by = hidden.get(path).or_else(|| hidden.get(directory)).copied();
-        by.or_else(|| script_in_global(server, path))
+        let replacement = || configurations.installed.get(path)?.replaced_by.as_deref();
+        by.or_else(replacement).or_else(|| script_in_global(server, path))
     };
     paths.into_iter().map(|path| UnusedFile { path, hidden_by: hider(path) }).collect()
 }

@@ -101,7 +101,7 @@ pub(super) fn files(visit: &Visit, row: &FleetRow<'_>) -> Card {
                 None => Phrase::link(path, link(path)),
                 Some(_) => path.into(),
             },
-            included_at.as_ref().map_or(Phrase::muted("main file"), Phrase::from),
+            included_at.as_ref().map(Phrase::from).unwrap_or_default(),
             problem.as_ref().map(Phrase::muted).unwrap_or_default(),
         ]
     };
@@ -112,7 +112,7 @@ pub(super) fn files(visit: &Visit, row: &FleetRow<'_>) -> Card {
         format!("Search path: {}.{}", list.search_path.join(", "), omitted.unwrap_or_default());
     let table =
         HtmlTable::new(["File", "Included at", "Note"], list.files[shown].iter().map(cells));
-    card.with(table.or_empty("No files", "Commit an ecelerity.conf to this subcluster."))
+    card.with(table.or_empty("No files", "Commit its configuration to this subcluster."))
         .with(links)
         .with(Paragraph::muted(note))
 }

@@ -14,7 +14,7 @@ use ecconfigd_worktree::WorkingCopy;
 use serde::Serialize;
 
 pub(super) use self::versions::Versions;
-use ecconfigd_agent::{custom_profile, ignored_variables, own_profile};
+use ecconfigd_agent::{ignored_variables, own_profile};
 
 use crate::Error;
 use crate::cli::args::{EvalOptions, FilesOptions, InspectionOptions};
@@ -222,7 +222,7 @@ impl Request<'_> {
         }
         // If this node were the only known one, files that only the others read would seem unused.
         let others = NodeProfile { is_assumed: true, ..NodeProfile::new("", None, None) };
-        let is_custom = custom_profile(&own, &own.name) != (None, None);
+        let is_custom = own != NodeProfile::new(&own.name, None, None);
         let known = if is_custom { vec![own, others] } else { Vec::new() };
         Ok(QueriedNodes { known, selected, warnings: vec![NO_REPORTS.to_owned()] })
     }
