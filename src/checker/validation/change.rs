@@ -1,9 +1,12 @@
 //! Validates a change: reports the problems that it introduces, including those in unchanged files.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use ecconfigd_evaluate::{GapCause, MAIN_FILE};
+use ecconfigd_base::secret_path::SUFFIX;
+use ecconfigd_base::service_files::{APPEND, SHARED};
+use ecconfigd_evaluate::NodeWithoutDirectory::Assume;
+use ecconfigd_evaluate::{Configurations, GapCause, MAIN_FILE, NodeProfile};
 use ecconfigd_momentum::config::{Code, Diagnostic, Severity, Span};
 use ecconfigd_settings::{SETTINGS_FILE, ValidationAction, ValidationSettings};
 
@@ -200,6 +203,36 @@ fn apply(
     Some(found)
 }
 
+/// Warns of the `changed` shared files that nodes replace with their own when they install a service.
+/// `paths` has all files after the change. `nodes` may be slow, so it is called only if two directories share a name.
+pub fn replaced_shared_files(
+    paths: Vec<String>,
+    changed: &[String],
+    nodes: impl FnOnce() -> Vec<NodeProfile>,
+    policy: &ValidationSettings,
+) -> Vec<FileDiagnostic> {
+    let changed: HashSet<_> = changed.iter().map(|path| path.trim_end_matches(SUFFIX)).collect();
+    let own_names =
+        paths.iter().filter_map(|path| path.split_once('/')).filter(|(top, _)| *top != SHARED);
+    let mut shared =
+        own_names.map(|(_, name)| format!("{SHARED}/{}", name.trim_end_matches(SUFFIX)));
+    if !shared.any(|path| changed.contains(&*path) || changed.contains(&*(path + APPEND))) {
+        return Vec::new();
+    }
+
+    let site = Configurations::read(paths, &nodes(), Assume, &|_| false, &mut |_| None);
+    let mut found = Vec::new();
+    for (path, file) in site.installed.iter().filter(|(path, _)| changed.contains(path.as_str())) {
+        let Some(by) = &file.replaced_by else { continue };
+        let nodes = site.mail_server.nodes().describe(&file.replaced_on);
+        let message = format!("file is never read on {nodes}, because {by} is found first");
+        let diagnostic = Diagnostic::warning(Span::default(), Code::HiddenFile, message)
+            .with_help(format!("replace {by} with a {by}{APPEND} that has only the differences"));
+        found.extend(apply(policy, FileDiagnostic { file: path.clone(), diagnostic }, Age::New));
+    }
+    found
+}
+
 /// Validates all files as if they were new.
 pub fn validate_all(site: &Site, policy: &ValidationSettings) -> Report {
     validate_change(&Site::default(), site, policy)
@@ -241,6 +274,33 @@ mod tests {
         let report = validate_change(&site(before), &site(after), &ValidationSettings::default());
         let diagnostics = report.diagnostics.into_iter().map(|found| found.diagnostic);
         diagnostics.filter(|found| found.code == code).map(|found| found.message).collect()
+    }
+
+    #[test]
+    fn changed_shared_file_gets_a_warning_if_a_node_replaces_it() {
+        let node = |name| NodeProfile {
+            installed_names: vec!["mail".to_owned()],
+            ..NodeProfile::new(name, None, None)
+        };
+        // The first path has changed.
+        for (paths, expected) in [
+            ("default/mail/a mta1/mail/a", "mta1, because mta1/mail/a is"),
+            ("default/mail/a mta1/mail/a mta2/mail/a", "mta1 and mta2, because mta2/mail/a is"),
+            ("default/mail/a.age mta2/mail/a.age", "mta2, because mta2/mail/a is"),
+            ("default/mail/a.append default/mail/a mta1/mail/a", "mta1, because mta1/mail/a is"),
+            ("default/mail/a mta1/mail/a.append", ""),
+            ("default/mail/a mta3/mail/a", ""),
+            ("default/mail/b default/mail/a mta1/mail/a", ""),
+            ("mta1/mail/a default/mail/a", ""),
+            ("default/ecelerity.conf mta1/ecelerity.conf", ""),
+        ] {
+            let paths = Vec::from_iter(paths.split(' ').map(str::to_owned));
+            let nodes = || vec![node("mta1"), node("mta2")];
+            let policy = ValidationSettings::default();
+            let found = replaced_shared_files(paths.clone(), &paths[..1], nodes, &policy);
+            assert_eq!(found.len(), usize::from(!expected.is_empty()), "{paths:?}");
+            assert!(found.iter().all(|found| found.diagnostic.message.contains(expected)));
+        }
     }
 
     #[test]

@@ -35,7 +35,7 @@ mod site;
 mod tests;
 
 pub use analyze::{FileAnalysis, analyze, analyze_oversized};
-pub use change::{validate_all, validate_change};
+pub use change::{replaced_shared_files, validate_all, validate_change};
 pub use drift::{
     DriftedOption, EDITS_FILE, RUNNING_FILE, RunningTooLarge, drifted_options,
     running_configuration, running_differences,

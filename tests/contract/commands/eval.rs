@@ -38,6 +38,32 @@ fn commands_of_the_guide_print_what_it_shows() {
 }
 
 #[test]
+fn files_of_services_are_listed_and_a_change_to_a_replaced_one_gets_a_warning() {
+    let server = Server::start();
+    let desk = Machine::named(&server, "desk");
+    let node = Machine::named(&server, "mta1");
+    node.add_service("postfix");
+    desk.commit_file("default/postfix/main.cf", "biff = no\n");
+    desk.commit_file("mta1/postfix/main.cf", "biff = yes\n");
+    node.ok("pull");
+    for listed in [node.ok("files"), desk.ok("files --node mta1")] {
+        assert!(listed.ends_with("path: mta1, default\n\nmta1/postfix/main.cf\n"), "{listed}");
+    }
+    let listed = server.curl("/subclusters/default/files?node=mta1").send().json();
+    assert_eq!(listed["files"][0]["path"], "mta1/postfix/main.cf");
+
+    desk.write("default/postfix/main.cf", "biff = no\nrelayhost = [192.0.2.1]\n");
+    let printed = text(&desk.run("commit -m relay"));
+    assert!(printed.contains("warning[hidden-file]: file is never read on mta1"), "{printed}");
+    assert!(printed.contains("mta1/postfix/main.cf.append"), "{printed}");
+
+    // The subcluster has Momentum's templates, which do not include this file.
+    desk.write("default/postfix/extra.conf", "# for Postfix\n");
+    let printed = text(&desk.run("commit --add-all -m extra"));
+    assert!(printed.contains("Committed") && !printed.contains("unread-file"), "{printed}");
+}
+
+#[test]
 fn reported_search_path_is_used_by_other_nodes_and_by_the_server() {
     let mut server = Server::start_without_validation();
     let desk = node_with_files_of_the_guide(&server);

@@ -15,7 +15,9 @@ use ecconfigd_repository::{Error, Subcluster, changed_entries, changed_paths};
 use ecconfigd_settings::{
     RuleSurvey, SETTINGS_NAME, Settings, SettingsProblem, ValidationSettings,
 };
-use ecconfigd_validation::{FileDiagnostic, MAX_KEY_SEARCH, Report, counted, new_private_key};
+use ecconfigd_validation::{
+    FileDiagnostic, Files, MAX_KEY_SEARCH, Report, counted, new_private_key, replaced_shared_files,
+};
 use git2::{FileMode, Repository};
 
 use super::Findings;
@@ -151,6 +153,15 @@ impl LiveChange<'_> {
             findings.add(self.check_rules(old, new).unwrap_or_default());
         }
         findings.add(self.check_private_keys(&changed)?);
+        let name = self.subcluster.name().as_str();
+        let policy = self.settings.validation.of(name);
+        if let Some(cluster) = self.cluster.filter(|_| !is_global && !policy.is_off()) {
+            let files = SiteFiles::list(Some(new), None, &self.store.checks.analyses)?;
+            let paths = Vec::from_iter(changed.iter().map(|entry| self.working_copy_path(entry)));
+            let nodes = || cluster.reported_profiles(name).into_values().flatten().collect();
+            let diagnostics = replaced_shared_files(files.paths(), &paths, nodes, policy);
+            findings.add(Findings::new(&Report { diagnostics }, &files));
+        }
 
         if findings.has_errors && self.is_exempt()? {
             findings.has_errors = false;
