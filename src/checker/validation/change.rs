@@ -11,7 +11,7 @@ use ecconfigd_momentum::config::{Code, Diagnostic, Severity, Span};
 use ecconfigd_settings::{SETTINGS_FILE, ValidationAction, ValidationSettings};
 
 use super::site::{FileChecks, RestartNeeded, changed_routes, cross, limits, restarts, risks};
-use super::{FileDiagnostic, Report, Site, removed_peers};
+use super::{FileDiagnostic, Format, Report, Site, removed_peers};
 
 /// The risks that follow from what is not set. They cannot be determined for `global` without a subcluster.
 const RISKS_OF_ABSENCE: [Code; 3] =
@@ -153,11 +153,13 @@ const VENDOR_FILES: [&str; 9] = [
     "webui-common.conf",
 ];
 
-/// Whether a file with syntax errors belongs to another program.
+/// Whether a file belongs to another program: a node installs it for a service, or its syntax errors suggest so.
 fn is_foreign(site: &Site, path: &str) -> bool {
-    site.files.get(path).is_some_and(|analysis| analysis.may_be_foreign)
-        && !VENDOR_FILES.contains(&path.split_once('/').map_or(path, |(_, name)| name))
-        && !site.is_read(path)
+    let is_of_service = site.configurations.installed.contains_key(path)
+        && Format::of(path) == Some(Format::Configuration);
+    let seems_foreign = site.files.get(path).is_some_and(|analysis| analysis.may_be_foreign)
+        && !VENDOR_FILES.contains(&path.split_once('/').map_or(path, |(_, name)| name));
+    (is_of_service || seems_foreign) && !site.is_read(path)
 }
 
 /// Whether the errors that a file had before the change were harmless then, and so count as new.

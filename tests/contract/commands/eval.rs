@@ -57,8 +57,10 @@ fn files_of_services_are_listed_and_a_change_to_a_replaced_one_gets_a_warning() 
     assert!(printed.contains("warning[hidden-file]: file is never read on mta1"), "{printed}");
     assert!(printed.contains("mta1/postfix/main.cf.append"), "{printed}");
 
-    // The subcluster has Momentum's templates, which do not include this file.
+    // The subcluster has Momentum's templates, which do not include these files.
     desk.write("default/postfix/extra.conf", "# for Postfix\n");
+    // Momentum's syntax has no semicolons.
+    desk.write("default/postfix/other.conf", "selector = \"a\";\n");
     let printed = text(&desk.run("commit --add-all -m extra"));
     assert!(printed.contains("Committed") && !printed.contains("unread-file"), "{printed}");
 }

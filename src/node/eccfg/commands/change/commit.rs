@@ -28,7 +28,7 @@ use crate::login::LoginAs;
 use crate::outcome::Completion;
 use crate::output::diagnostics::print_diagnostics;
 use crate::session::{Session, only_on_node};
-use crate::validate::Comparison;
+use crate::validate::{Comparison, nodes};
 
 pub fn run(
     session: &Session,
@@ -243,7 +243,7 @@ fn conclude(
     finish(session, &options.submit.wait, &committed)
 }
 
-/// Finds errors before the user types a password, and without a server. Warnings come with the server's preview.
+/// Finds errors before the user types a password, even without a server. Warnings come with the server's preview.
 ///
 /// # Errors
 /// [`Error::InvalidCommit`] if there are errors and `--force-invalid` was not given.
@@ -259,7 +259,9 @@ fn validate_changes(
         print_diagnostics(session, &comparison, &report);
         return Err(Error::InvalidSettings);
     }
-    if options.submit.deploy.force_invalid.is_none() {
+    if options.submit.deploy.force_invalid.is_none() && comparison.validate_change()?.has_errors() {
+        // Only the nodes' reports show which files belong to other services.
+        let comparison = comparison.for_nodes(nodes::mail_servers(session, working_copy));
         let report = comparison.validate_change()?;
         if report.has_errors() {
             print_diagnostics(session, &comparison, &report);
