@@ -150,7 +150,7 @@ impl ToMessage for UpdateRejection {
     fn to_message(&self) -> Message {
         let previous = self.incoming.0.iter().filter_map(|span| span.previous.as_ref());
         let previous = SubclusterRevision::describe(previous);
-        let previous = previous.as_deref().unwrap_or("the previous revision");
+        let previous = previous.as_deref().unwrap_or("its previous files");
         let note = match (self.failure.stage, self.is_reverted) {
             (FailureStage::Check, true) => format!("this node stays on {previous}"),
             (FailureStage::Check, false) => "the mail server was not reloaded".into(),

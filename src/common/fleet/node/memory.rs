@@ -314,7 +314,7 @@ impl NodeMemory {
     }
 
     /// Whether any snapshot has been stable and healthy for the bake time.
-    pub fn has_confirmed(&self) -> bool {
+    pub(super) fn has_confirmed(&self) -> bool {
         self.snapshots.iter().any(|snapshot| snapshot.is_confirmed)
     }
 

@@ -10,7 +10,6 @@
 //! | `loaded` | what it has loaded, which decides what has to follow a reload |
 //! | `duravip` | the announcement after a change of bindings |
 //! | `confirm` | the health check, and the trial of a new configuration |
-//! | `services` | the services that the node manages, such as Postfix |
 //! | `traffic` | the counters |
 
 pub mod check;

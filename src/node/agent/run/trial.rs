@@ -214,7 +214,7 @@ impl Run<'_> {
 
         // An undo may close any port. On a new node, only a person knows whether the ports of a distribution's default
         // configuration are receiving mail.
-        let is_new_node = !self.memory.has_confirmed();
+        let is_new_node = self.memory.is_new_node();
         let may_hide = is_leaving || (is_new_node && self.update.mode.retries_rejected);
         let before = current.release.id();
         let mut baseline =

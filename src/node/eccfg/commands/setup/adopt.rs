@@ -3,7 +3,7 @@
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use ecconfigd_agent::{first_contact, known_name};
+use ecconfigd_agent::{first_contact, known_name, report_status};
 use ecconfigd_api::output::FilesResult;
 use ecconfigd_base::files::act_as_owner_of;
 use ecconfigd_base::message::Message;
@@ -130,6 +130,8 @@ pub fn run(session: &Session, adoption: Adoption, result: &mut FilesResult) -> R
     if !new_names.is_empty() {
         let commits = Vec::from_iter(working_copy.heads()?.into_iter().flatten());
         first_contact(session.agent(), &mut working_copy, &lock, snapshot, &commits)?;
+        // The servers would otherwise validate the commit of these files as Momentum's configuration.
+        report_status(session.agent(), &working_copy)?;
     }
 
     for (name, source) in &found.0 {
