@@ -10,11 +10,11 @@ use ecconfigd_base::service_files::{APPEND, is_ignored, is_within};
 use ecconfigd_momentum::masking::contains_private_key;
 use regex_automata::meta::Regex;
 
-use crate::files::{Bytes, Content, Files};
+use crate::files::{Bytes, EntryContent, HostEntries};
 use crate::permissions::{Permissions, WORLD_READABLE, default_for};
-use crate::plan::{Plan, Wanted};
-use crate::service::{Service, Step, lines};
-use crate::sources::{Source, Sources, stem};
+use crate::plan::{InstallPlan, Wanted};
+use crate::service::{ManagedService, Step, lines};
+use crate::sources::{ServiceFile, ServiceFiles, stem};
 use crate::stage;
 
 /// What package managers add to the names of the copies that they leave.
@@ -24,7 +24,10 @@ const SECRET: &str = "secret: ";
 
 /// The files to add to `default`, with the lists of their permissions and warnings. `existing` is what the working
 /// copy has, which may leave some files to the node. Requires root.
-pub fn host_sources(service: &Service, existing: &Sources) -> Result<Sources, Message> {
+pub fn host_sources(
+    service: &ManagedService,
+    existing: &ServiceFiles,
+) -> Result<ServiceFiles, Message> {
     let host = service.places.read_all()?;
     let mut sources = select(service, &host, existing.local_files(service))?;
     let mut permissions = BTreeMap::new();
@@ -44,7 +47,8 @@ pub fn host_sources(service: &Service, existing: &Sources) -> Result<Sources, Me
 
     // A dry run shows which warnings the files cause, and which others are generated from them.
     let wanted = Wanted::new(service, &sources)?;
-    let plan = Plan::new(wanted, |_| false, Default::default(), Default::default(), host.clone());
+    let plan =
+        InstallPlan::new(wanted, |_| false, Default::default(), Default::default(), host.clone());
     let mut plans = [(service, plan)];
     stage::run(&mut plans, &[Step::Prepare])?;
     let [(_, plan)] = &plans;
@@ -64,11 +68,11 @@ pub fn host_sources(service: &Service, existing: &Sources) -> Result<Sources, Me
 }
 
 fn select(
-    service: &Service,
-    host: &Files,
+    service: &ManagedService,
+    host: &HostEntries,
     is_local: impl Fn(&str) -> bool,
-) -> Result<Sources, Message> {
-    let mut sources = Sources::default();
+) -> Result<ServiceFiles, Message> {
+    let mut sources = ServiceFiles::default();
     for (name, entry) in host {
         let is_leftover =
             LEFTOVERS.iter().any(|suffix| name[stem(name).len()..].starts_with(suffix));
@@ -82,7 +86,7 @@ fn select(
         }
         let path = service.places.path(name);
         let has_acl = matches!(xattr::get(&path, "system.posix_acl_access"), Ok(Some(_)));
-        let (Content::File(content), false) = (&entry.content, has_acl) else {
+        let (EntryContent::File(content), false) = (&entry.content, has_acl) else {
             let reason = if has_acl { "has an access control list" } else { "is a symbolic link" };
             log_warning(format!("leaving {} on this node, because it {reason}", path.display()));
             continue;
@@ -94,9 +98,10 @@ fn select(
             || contains_private_key(&content.0)
             || has_password(&content.0);
         let is_executable = entry.permissions.mode & 0o100 != 0;
-        sources
-            .0
-            .insert(name.clone(), Source { content: content.clone(), is_secret, is_executable });
+        sources.0.insert(
+            name.clone(),
+            ServiceFile { content: content.clone(), is_secret, is_executable },
+        );
     }
     if !service.has(Step::Adopt) {
         return Ok(sources);
@@ -105,7 +110,7 @@ fn select(
     let names = String::from_iter(sources.0.keys().map(|name| format!("{name}\n")));
     let (output, warnings) = service.run_in(Step::Adopt, Path::new("/"), &names)?;
     lines(&warnings).for_each(log_warning);
-    let mut selected = Sources::default();
+    let mut selected = ServiceFiles::default();
     for line in output.lines() {
         if let Some((name, mut source)) = sources.0.remove_entry(line.trim_start_matches(SECRET)) {
             source.is_secret |= line.starts_with(SECRET);
@@ -127,11 +132,11 @@ fn has_password(content: &[u8]) -> bool {
 }
 
 fn add_permissions(
-    service: &Service,
-    sources: &mut Sources,
+    service: &ManagedService,
+    sources: &mut ServiceFiles,
     listed: &BTreeMap<&String, Permissions>,
 ) {
-    let is_secret = |name| sources.0.get(name).is_some_and(|source: &Source| source.is_secret);
+    let is_secret = |name| sources.0.get(name).is_some_and(|source: &ServiceFile| source.is_secret);
     let mut text = String::new();
     for (name, permissions) in listed {
         let is_exposed =
@@ -141,11 +146,12 @@ fn add_permissions(
     add_list(sources, service.list_name("permissions"), text, false);
 }
 
-fn add_list(sources: &mut Sources, name: String, text: String, is_secret: bool) {
+fn add_list(sources: &mut ServiceFiles, name: String, text: String, is_secret: bool) {
     if !text.is_empty() {
-        sources
-            .0
-            .insert(name, Source { content: Bytes(text.into()), is_secret, is_executable: false });
+        sources.0.insert(
+            name,
+            ServiceFile { content: Bytes(text.into()), is_secret, is_executable: false },
+        );
     }
 }
 

@@ -44,31 +44,31 @@ impl TryFrom<String> for Bytes {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Content {
+pub enum EntryContent {
     Directory,
     File(Bytes),
     Link(PathBuf),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Entry {
-    pub content: Content,
+pub struct HostEntry {
+    pub content: EntryContent,
     pub permissions: Permissions,
 }
 
 /// Entries by name, such as `postfix/main.cf`.
-pub type Files = BTreeMap<String, Entry>;
+pub type HostEntries = BTreeMap<String, HostEntry>;
 
-impl Entry {
+impl HostEntry {
     pub fn is_directory(&self) -> bool {
-        self.content == Content::Directory
+        self.content == EntryContent::Directory
     }
 
     /// Differs if the content, the owner or the mode does.
     pub fn digest(&self) -> String {
         let hash = Sha256::new().chain_update(format!("{:?}", self.permissions));
         let hash = match &self.content {
-            Content::File(bytes) => hash.chain_update("File").chain_update(&bytes.0),
+            EntryContent::File(bytes) => hash.chain_update("File").chain_update(&bytes.0),
             other => hash.chain_update(format!("{other:?}")),
         };
         BASE64.encode(&hash.finalize())
@@ -125,7 +125,7 @@ impl Places {
     }
 
     /// `None` if it is missing, or is a socket or the like.
-    pub fn read(&self, name: &str) -> Result<Option<Entry>, Message> {
+    pub fn read(&self, name: &str) -> Result<Option<HostEntry>, Message> {
         let path = self.path(name);
         let entry = match self.open(name, &path, false) {
             Ok(directory) => read_entry(&inside(&directory).join(".")),
@@ -134,14 +134,14 @@ impl Places {
         Ok(if_present(entry).map_err(file_error("read", &path))?.flatten())
     }
 
-    pub fn read_all(&self) -> Result<Files, Message> {
-        let mut files = Files::new();
+    pub fn read_all(&self) -> Result<HostEntries, Message> {
+        let mut files = HostEntries::new();
         let mut names = Vec::from_iter(self.0.keys().cloned());
         let mut size = 0;
         while let Some(name) = names.pop() {
             let Some(entry) = self.read(&name)? else { continue };
             let path = self.path(&name);
-            if let Content::File(bytes) = &entry.content {
+            if let EntryContent::File(bytes) = &entry.content {
                 size += bytes.0.len() as u64;
             } else if entry.is_directory() {
                 names.extend(self.list(&name).map_err(file_error("read", &path))?);
@@ -177,7 +177,7 @@ impl Places {
     /// that a full disk leaves the old ones intact.
     pub fn write_all<'a>(
         &self,
-        entries: impl Iterator<Item = (&'a String, &'a Entry)> + Clone,
+        entries: impl Iterator<Item = (&'a String, &'a HostEntry)> + Clone,
     ) -> Result<(), Message> {
         let written = entries.clone().try_for_each(|(name, entry)| {
             self.write(name, entry).map_err(file_error("write", &self.path(name)))
@@ -197,18 +197,18 @@ impl Places {
     }
 
     /// Writes a file or link next to its destination. A directory takes effect at once.
-    fn write(&self, name: &str, entry: &Entry) -> io::Result<()> {
+    fn write(&self, name: &str, entry: &HostEntry) -> io::Result<()> {
         let path = self.path(name);
         let Permissions { mode, user, group } = entry.permissions;
         let directory = self.open(name, path.parent().unwrap_or(&path), true)?;
         let new = new_path(&inside(&directory).join(path.file_name().unwrap_or_default()));
         if_present(fs::remove_file(&new))?;
         let file = match &entry.content {
-            Content::Directory => self.open(name, &path, true)?,
-            Content::Link(target) => {
+            EntryContent::Directory => self.open(name, &path, true)?,
+            EntryContent::Link(target) => {
                 return symlink(target, &new).and_then(|()| lchown(new, Some(user), Some(group)));
             }
-            Content::File(bytes) => {
+            EntryContent::File(bytes) => {
                 let mut file =
                     File::options().write(true).create_new(true).mode(0o600).open(new)?;
                 file.write_all(&bytes.0)?;
@@ -240,12 +240,12 @@ pub fn inside(directory: &File) -> PathBuf {
     PathBuf::from(format!("/proc/self/fd/{}", directory.as_raw_fd()))
 }
 
-fn read_entry(path: &Path) -> io::Result<Option<Entry>> {
+fn read_entry(path: &Path) -> io::Result<Option<HostEntry>> {
     let mut metadata = fs::symlink_metadata(path)?;
     let content = if metadata.is_symlink() {
-        Content::Link(fs::read_link(path)?)
+        EntryContent::Link(fs::read_link(path)?)
     } else if metadata.is_dir() {
-        Content::Directory
+        EntryContent::Directory
     } else if metadata.is_file() {
         let file = File::options().read(true).custom_flags(O_NOFOLLOW | O_NONBLOCK).open(path)?;
         // The content must keep its own owner and mode, even if the name has just been given to another file.
@@ -255,13 +255,13 @@ fn read_entry(path: &Path) -> io::Result<Option<Entry>> {
         }
         let mut bytes = Vec::new();
         file.take(metadata.len()).read_to_end(&mut bytes)?;
-        Content::File(Bytes(bytes))
+        EntryContent::File(Bytes(bytes))
     } else {
         return Ok(None);
     };
     let permissions =
         Permissions { mode: metadata.mode() & 0o7777, user: metadata.uid(), group: metadata.gid() };
-    Ok(Some(Entry { content, permissions }))
+    Ok(Some(HostEntry { content, permissions }))
 }
 
 pub fn file_error(action: &str, path: &Path) -> impl FnOnce(io::Error) -> Message {
@@ -285,7 +285,10 @@ mod tests {
         let files = places.read_all().unwrap();
         assert_eq!(Vec::from_iter(files.keys()), ["mail", "mail/directory", "mail/link"]);
 
-        let file = Entry { content: Content::File(Bytes(b"new".into())), ..files["mail"].clone() };
+        let file = HostEntry {
+            content: EntryContent::File(Bytes(b"new".into())),
+            ..files["mail"].clone()
+        };
         let write = |name: &str, entry| places.write_all([(&name.to_owned(), entry)].into_iter());
         assert!(write("mail/directory/file", &file).is_err());
         assert!(write("mail/directory", &files["mail"]).is_err());

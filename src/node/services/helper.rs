@@ -9,28 +9,28 @@ use serde::{Deserialize, Serialize};
 
 use crate::files::file_error;
 use crate::install::{OWN_FILES, RECORD, drift, install, load, store};
-use crate::plan::{OwnFiles, Plan, Record, Wanted};
-use crate::service::{Service, Step};
-use crate::sources::Sources;
+use crate::plan::{InstallPlan, InstallRecord, OwnFiles, Wanted};
+use crate::service::{ManagedService, Step};
+use crate::sources::ServiceFiles;
 use crate::stage;
 
-/// The size of a [`Request`] as JSON, in bytes.
+/// The size of a [`HelperRequest`] as JSON, in bytes.
 pub const MAX_REQUEST: u64 = 512 << 20;
 const MAX_LISTED_WARNINGS: usize = 10;
 
 /// A request to the privileged helper. The sender is not trusted.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Request {
+pub struct HelperRequest {
     /// The command to run for each service.
     pub step: Step,
     /// The files, for a step that checks or loads them.
-    pub sources: Sources,
+    pub sources: ServiceFiles,
 }
 
 /// Carries out a request for all adopted services, and returns the text to print.
-pub fn serve(layout: &Layout, request: &Request) -> Result<String, Message> {
-    let services = Service::adopted(layout)?;
-    let Request { step, sources } = request;
+pub fn serve(layout: &Layout, request: &HelperRequest) -> Result<String, Message> {
+    let services = ManagedService::adopted(layout)?;
+    let HelperRequest { step, sources } = request;
     let is_invalid = |name: &&String| {
         is_ignored(name) || name.split('/').any(str::is_empty) || name.contains(char::is_control)
     };
@@ -41,7 +41,7 @@ pub fn serve(layout: &Layout, request: &Request) -> Result<String, Message> {
         Step::Adopt | Step::Prepare => Err(format!("the helper has no action {step}").into()),
         Step::Check | Step::Reload | Step::Restart => {
             // The node may have given up on an earlier request that is still running. Only root can open this lock.
-            services.iter().try_for_each(Service::create_state)?;
+            services.iter().try_for_each(ManagedService::create_state)?;
             let directory = layout.service_state();
             let lock = File::open(&directory).and_then(|lock| lock.lock().map(|()| lock));
             let _lock = lock.map_err(file_error("lock", &directory))?;
@@ -64,9 +64,9 @@ pub fn serve(layout: &Layout, request: &Request) -> Result<String, Message> {
 }
 
 /// Plans the installation, unless the host already has these files and has loaded them.
-fn plan(service: &Service, sources: &Sources) -> Result<Option<Plan>, Message> {
+fn plan(service: &ManagedService, sources: &ServiceFiles) -> Result<Option<InstallPlan>, Message> {
     let wanted = Wanted::new(service, sources)?;
-    let mut record: Record = load(service, RECORD)?;
+    let mut record: InstallRecord = load(service, RECORD)?;
     // Root may have taken a place out of the description.
     record.installed.retain(|name, _| service.places.has(name));
     if !record.needs_load && record.wanted == wanted.digests() && drift(service, &record).is_empty()
@@ -75,7 +75,7 @@ fn plan(service: &Service, sources: &Sources) -> Result<Option<Plan>, Message> {
     }
     let mut own: OwnFiles = load(service, OWN_FILES)?;
     own.retain(|name, _| service.places.has(name));
-    Ok(Some(Plan::new(
+    Ok(Some(InstallPlan::new(
         wanted,
         sources.local_files(service),
         record,
@@ -84,7 +84,7 @@ fn plan(service: &Service, sources: &Sources) -> Result<Option<Plan>, Message> {
     )))
 }
 
-fn check(services: &[Service], sources: &Sources) -> Result<(), Message> {
+fn check(services: &[ManagedService], sources: &ServiceFiles) -> Result<(), Message> {
     let mut plans = Vec::new();
     for service in services {
         plans.extend(plan(service, sources)?.map(|plan| (service, plan)));
@@ -116,7 +116,11 @@ fn check(services: &[Service], sources: &Sources) -> Result<(), Message> {
 
 /// Installs the files of all services before any of them loads its own. One failure must not keep the others from their
 /// files, which may be those of a revert.
-fn load_all(services: &[Service], sources: &Sources, may_restart: bool) -> Result<(), Message> {
+fn load_all(
+    services: &[ManagedService],
+    sources: &ServiceFiles,
+    may_restart: bool,
+) -> Result<(), Message> {
     let installed = Vec::from_iter(services.iter().map(|service| install_one(service, sources)));
     let results = services
         .iter()
@@ -126,15 +130,15 @@ fn load_all(services: &[Service], sources: &Sources, may_restart: bool) -> Resul
     failures.reduce(|first, next| first.detail(next.to_cause())).map_or(Ok(()), Err)
 }
 
-fn install_one(service: &Service, sources: &Sources) -> Result<(), Message> {
+fn install_one(service: &ManagedService, sources: &ServiceFiles) -> Result<(), Message> {
     let Some(plan) = plan(service, sources)? else { return Ok(()) };
     let mut plans = [(service, plan)];
     stage::run(&mut plans, &[Step::Prepare])?;
     install(service, &plans[0].1)
 }
 
-fn load_one(service: &Service, may_restart: bool) -> Result<(), Message> {
-    let record: Record = load(service, RECORD)?;
+fn load_one(service: &ManagedService, may_restart: bool) -> Result<(), Message> {
+    let record: InstallRecord = load(service, RECORD)?;
     let is_working = || service.has(Step::Test) && service.run(Step::Test).is_ok();
     if may_restart && service.has(Step::Restart) && (record.needs_load || !is_working()) {
         service.run(Step::Restart)?;
@@ -142,13 +146,13 @@ fn load_one(service: &Service, may_restart: bool) -> Result<(), Message> {
         service.run(Step::Reload)?;
     }
     if record.needs_load {
-        store(service, RECORD, &Record { needs_load: false, ..record })?;
+        store(service, RECORD, &InstallRecord { needs_load: false, ..record })?;
     }
     Ok(())
 }
 
 /// Prints drift in the format of `ECCFG_HEALTH`.
-fn test(services: &[Service]) -> Result<String, Message> {
+fn test(services: &[ManagedService]) -> Result<String, Message> {
     let mut output = String::new();
     for service in services {
         service.run(Step::Test)?;

@@ -10,21 +10,24 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::files::file_error;
-use crate::plan::{OwnFiles, Plan, Record};
-use crate::service::Service;
+use crate::plan::{InstallPlan, InstallRecord, OwnFiles};
+use crate::service::ManagedService;
 
 pub const RECORD: &str = "installed.json";
 /// Apart from the record, because every health check reads that.
 pub const OWN_FILES: &str = "own-files.json";
 
 /// Reads a file of the service's state, which is missing before the first installation.
-pub fn load<T: DeserializeOwned + Default>(service: &Service, name: &str) -> Result<T, Message> {
+pub fn load<T: DeserializeOwned + Default>(
+    service: &ManagedService,
+    name: &str,
+) -> Result<T, Message> {
     let file = service.state.join(name);
     let read = || Ok(serde_json::from_slice(&fs::read(&file)?)?);
     Ok(if_present(read()).map_err(file_error("read", &file))?.unwrap_or_default())
 }
 
-pub fn store(service: &Service, name: &str, value: &impl Serialize) -> Result<(), Message> {
+pub fn store(service: &ManagedService, name: &str, value: &impl Serialize) -> Result<(), Message> {
     let file = service.state.join(name);
     let write = || files::replace(&file, &serde_json::to_vec(value)?, 0o600, None);
     service.create_state()?;
@@ -32,7 +35,7 @@ pub fn store(service: &Service, name: &str, value: &impl Serialize) -> Result<()
 }
 
 /// The installed files that somebody has changed or deleted.
-pub fn drift(service: &Service, record: &Record) -> Vec<PathBuf> {
+pub fn drift(service: &ManagedService, record: &InstallRecord) -> Vec<PathBuf> {
     let installed = record.installed.iter().filter(|(name, _)| service.places.has(name));
     let changed = installed.filter(|(name, digest)| match digest {
         Some(digest) => {
@@ -43,10 +46,10 @@ pub fn drift(service: &Service, record: &Record) -> Vec<PathBuf> {
     changed.map(|(name, _)| service.places.path(name)).collect()
 }
 
-pub fn install(service: &Service, plan: &Plan) -> Result<(), Message> {
+pub fn install(service: &ManagedService, plan: &InstallPlan) -> Result<(), Message> {
     let (record, own) = plan.outcome();
     // After a crash, either version of each file may be in place.
-    let mut intent = Record { wanted: Default::default(), ..record.clone() };
+    let mut intent = InstallRecord { wanted: Default::default(), ..record.clone() };
     intent.installed.extend(plan.record.installed.clone());
     let all_own = OwnFiles::from_iter(own.clone().into_iter().chain(plan.own.clone()));
     save_overwritten(service, plan)?;
@@ -70,7 +73,7 @@ pub fn install(service: &Service, plan: &Plan) -> Result<(), Message> {
     store(service, OWN_FILES, &own)
 }
 
-fn save_overwritten(service: &Service, plan: &Plan) -> Result<(), Message> {
+fn save_overwritten(service: &ManagedService, plan: &InstallPlan) -> Result<(), Message> {
     let directory = service.state.join(format!("saved/{}-{}", unix_now(), std::process::id()));
     let saved = service.places.below(&directory);
     service.create_state()?;

@@ -10,7 +10,7 @@
 //! | `install`, `files` | write to the host |
 //! | `adopt` | turns the host's files into those of a working copy |
 //!
-//! Invariant: root never reads the working copy. It gets names and contents in a [`Request`], and writes only to the
+//! Invariant: root never reads the working copy. It gets names and contents in a [`HelperRequest`], and writes only to the
 //! places that a description names, and to its own state.
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
@@ -26,6 +26,6 @@ mod sources;
 mod stage;
 
 pub use adopt::host_sources;
-pub use helper::{MAX_REQUEST, Request, serve};
-pub use service::{Service, Step};
-pub use sources::{Source, Sources, read_sources};
+pub use helper::{HelperRequest, MAX_REQUEST, serve};
+pub use service::{ManagedService, Step};
+pub use sources::{ServiceFile, ServiceFiles, read_sources};

@@ -7,8 +7,8 @@ use ecconfigd_base::message::Message;
 use nix::unistd::{Group, User};
 use serde::{Deserialize, Serialize};
 
-use crate::service::{Service, lines};
-use crate::sources::{Source, Sources, stem};
+use crate::service::{ManagedService, lines};
+use crate::sources::{ServiceFile, ServiceFiles, stem};
 
 /// Ends a line that opens a secret to all users on purpose.
 pub const WORLD_READABLE: &str = " world-readable";
@@ -65,8 +65,8 @@ impl fmt::Display for Permissions {
 /// # Errors
 /// If a line is invalid, or would open a secret by accident: it may be older than the secret.
 pub fn listed(
-    service: &Service,
-    sources: &Sources,
+    service: &ManagedService,
+    sources: &ServiceFiles,
 ) -> Result<BTreeMap<String, Permissions>, Message> {
     // An invalid line must not keep the host from getting its own files back.
     if !sources.has_files_of(service) {
@@ -99,7 +99,11 @@ pub fn listed(
 }
 
 /// What a file gets that has no line.
-pub fn default_for(service: &Service, name: &str, source: &Source) -> Result<Permissions, Message> {
+pub fn default_for(
+    service: &ManagedService,
+    name: &str,
+    source: &ServiceFile,
+) -> Result<Permissions, Message> {
     if !source.is_secret {
         return Ok(Permissions::of_root(if source.is_executable { 0o755 } else { 0o644 }));
     }

@@ -6,17 +6,17 @@ use ecconfigd_base::message::Message;
 use ecconfigd_base::service_files::is_within;
 use serde::{Deserialize, Serialize};
 
-use crate::files::{Content, Entry, Files, NEW_PREFIX};
+use crate::files::{EntryContent, HostEntries, HostEntry, NEW_PREFIX};
 use crate::permissions::{self, Permissions};
-use crate::service::{Service, lines};
-use crate::sources::{Sources, stem};
+use crate::service::{ManagedService, lines};
+use crate::sources::{ServiceFiles, stem};
 
 /// What has been installed for a service.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Record {
+pub struct InstallRecord {
     /// The [`Wanted::digests`] of the last complete installation.
     pub wanted: BTreeMap<String, String>,
-    /// The [`Entry::digest`] of each installed file. A generated one has none, because people regenerate it by hand.
+    /// The [`HostEntry::digest`] of each installed file. A generated one has none, because people regenerate it by hand.
     pub installed: BTreeMap<String, Option<String>>,
     /// Set from the start of an installation until the service has loaded the files.
     pub needs_load: bool,
@@ -27,7 +27,7 @@ pub struct Record {
 /// A file of the host's own that an installed one has replaced.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct OwnFile {
-    pub entry: Entry,
+    pub entry: HostEntry,
     /// Whether the first installation has replaced it. Those files are one configuration, and come back only all at
     /// once. Otherwise an adopted file could never be deleted.
     pub is_first: bool,
@@ -37,15 +37,15 @@ pub type OwnFiles = BTreeMap<String, OwnFile>;
 
 /// What the repository has for a service.
 pub struct Wanted {
-    pub files: Files,
+    pub files: HostEntries,
     listed: BTreeMap<String, Permissions>,
 }
 
 impl Wanted {
-    pub fn new(service: &Service, sources: &Sources) -> Result<Self, Message> {
+    pub fn new(service: &ManagedService, sources: &ServiceFiles) -> Result<Self, Message> {
         let listed = permissions::listed(service, sources)?;
         let is_local = sources.local_files(service);
-        let mut files = Files::new();
+        let mut files = HostEntries::new();
         for (name, source) in sources.0.iter().filter(|(name, _)| service.places.has(name)) {
             if is_local(name) {
                 let list = service.list_name("local");
@@ -61,12 +61,15 @@ impl Wanted {
             permissions.mode &= 0o777;
             files.insert(
                 name.clone(),
-                Entry { content: Content::File(source.content.clone()), permissions },
+                HostEntry { content: EntryContent::File(source.content.clone()), permissions },
             );
         }
         for (directory, &permissions) in &listed {
             if files.keys().any(|name| name != directory && is_within(name, directory)) {
-                files.insert(directory.clone(), Entry { content: Content::Directory, permissions });
+                files.insert(
+                    directory.clone(),
+                    HostEntry { content: EntryContent::Directory, permissions },
+                );
             }
         }
         Ok(Self { files, listed })
@@ -84,25 +87,25 @@ impl Wanted {
 }
 
 /// The installation of one service's files.
-pub struct Plan {
+pub struct InstallPlan {
     pub wanted: Wanted,
-    pub record: Record,
+    pub record: InstallRecord,
     pub own: OwnFiles,
     /// Everything in the service's places, now and afterwards.
-    pub before: Files,
-    pub after: Files,
+    pub before: HostEntries,
+    pub after: HostEntries,
     /// The files that the `prepare` command has added, and the warnings that it has printed.
     pub generated: BTreeSet<String>,
     pub warnings: Vec<String>,
 }
 
-impl Plan {
+impl InstallPlan {
     pub fn new(
         wanted: Wanted,
         is_local: impl Fn(&str) -> bool,
-        mut record: Record,
+        mut record: InstallRecord,
         mut own: OwnFiles,
-        before: Files,
+        before: HostEntries,
     ) -> Self {
         let mut restored = own.clone();
         restored.retain(|_, file| wanted.files.is_empty() || !file.is_first);
@@ -133,7 +136,7 @@ impl Plan {
     }
 
     /// Takes over what the `prepare` command has added or changed.
-    pub fn add_prepared(&mut self, prepared: Files) {
+    pub fn add_prepared(&mut self, prepared: HostEntries) {
         for (name, mut entry) in prepared {
             if entry.is_directory() || self.after.get(&name) == Some(&entry) {
                 continue;
@@ -160,7 +163,7 @@ impl Plan {
     }
 
     /// The record and the host's own files once the installation is complete.
-    pub fn outcome(&self) -> (Record, OwnFiles) {
+    pub fn outcome(&self) -> (InstallRecord, OwnFiles) {
         let copied =
             self.wanted.files.keys().map(|name| (name.clone(), Some(self.after[name].digest())));
         let installed = BTreeMap::from_iter(
@@ -183,11 +186,14 @@ impl Plan {
             }
         }
         let warnings = self.record.warnings.iter().chain(&self.warnings).cloned().collect();
-        (Record { wanted: self.wanted.digests(), installed, needs_load: true, warnings }, own)
+        (
+            InstallRecord { wanted: self.wanted.digests(), installed, needs_load: true, warnings },
+            own,
+        )
     }
 
     /// The files that would be lost, because a person has written them.
-    pub fn overwritten(&self) -> impl Iterator<Item = (&String, &Entry)> {
+    pub fn overwritten(&self) -> impl Iterator<Item = (&String, &HostEntry)> {
         self.before.iter().filter(|(name, entry)| {
             let is_ours = |digest: &Option<String>| {
                 digest.as_ref().is_none_or(|digest| *digest == entry.digest())
@@ -206,24 +212,24 @@ mod tests {
     use crate::files::Bytes;
 
     /// Each letter is a file, whose content is `version`.
-    fn files(names: &str, version: &str) -> Files {
-        let content = Content::File(Bytes(version.into()));
-        let entry = Entry { content, permissions: Permissions::of_root(0o644) };
+    fn files(names: &str, version: &str) -> HostEntries {
+        let content = EntryContent::File(Bytes(version.into()));
+        let entry = HostEntry { content, permissions: Permissions::of_root(0o644) };
         names.chars().map(|name| (name.to_string(), entry.clone())).collect()
     }
 
     #[derive(Clone, Default)]
     struct Host {
-        files: Files,
-        record: Record,
+        files: HostEntries,
+        record: InstallRecord,
         own: OwnFiles,
     }
 
     impl Host {
-        fn plan(&self, files: Files, local: &str) -> Plan {
+        fn plan(&self, files: HostEntries, local: &str) -> InstallPlan {
             let Self { files: before, record, own } = self.clone();
             let wanted = Wanted { files, listed: BTreeMap::new() };
-            Plan::new(wanted, |name| name == local, record, own, before)
+            InstallPlan::new(wanted, |name| name == local, record, own, before)
         }
 
         fn install(&self, names: &str, local: &str) -> Self {
@@ -274,7 +280,7 @@ mod tests {
 
     #[test]
     fn warning_is_known_on_any_line() {
-        let mut plan = Host::default().plan(Files::new(), "");
+        let mut plan = Host::default().plan(HostEntries::new(), "");
         plan.record.warnings.insert("a, line 1: old".to_owned());
         plan.warnings =
             ["a, line 20: old", "a, line 3: listed", "a, line 4: new"].map(String::from).into();

@@ -52,7 +52,7 @@ pub enum Step {
 
 /// A daemon whose files the node installs, or that it may restart.
 #[derive(Debug, Default)]
-pub struct Service {
+pub struct ManagedService {
     /// The name of its description, without `.conf`.
     pub name: String,
     pub(crate) places: Places,
@@ -68,7 +68,7 @@ pub struct Service {
     pub state: PathBuf,
 }
 
-impl Service {
+impl ManagedService {
     /// The services that root has adopted on this node, in the order of their names.
     pub fn adopted(layout: &Layout) -> Result<Vec<Self>, Message> {
         let directory = layout.adopted_services();
@@ -248,7 +248,8 @@ mod tests {
             ("files = mail /etc/mail", "requires `reload`"),
         ] {
             fs::write(&file, text).unwrap();
-            let error = Service::load(&Layout::new(directory.path()), &file).unwrap_err().text();
+            let error =
+                ManagedService::load(&Layout::new(directory.path()), &file).unwrap_err().text();
             assert!(error.contains(problem), "{text}: {error}");
         }
     }
@@ -258,7 +259,7 @@ mod tests {
         use std::os::unix::fs::PermissionsExt;
         let file = tempfile::NamedTempFile::new().unwrap();
         file.as_file().set_permissions(fs::Permissions::from_mode(0o666)).unwrap();
-        let error = Service::load(&Layout::new("/"), file.path()).unwrap_err().text();
+        let error = ManagedService::load(&Layout::new("/"), file.path()).unwrap_err().text();
         assert!(error.contains("users other than root"), "{error}");
     }
 }

@@ -9,13 +9,13 @@ use ecconfigd_base::secret_path::SUFFIX;
 use ecconfigd_base::service_files::{APPEND, SHARED, is_within, sources};
 use serde::{Deserialize, Serialize};
 
-use crate::files::{Bytes, Content, Entry, Places, file_error};
-use crate::service::{Service, lines};
+use crate::files::{Bytes, EntryContent, HostEntry, Places, file_error};
+use crate::service::{ManagedService, lines};
 
 /// One file for the host. The content of a secret is its plaintext.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "the names describe the fields")]
-pub struct Source {
+pub struct ServiceFile {
     pub content: Bytes,
     pub is_secret: bool,
     pub is_executable: bool,
@@ -23,11 +23,11 @@ pub struct Source {
 
 /// Files by name, such as `postfix/main.cf`.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub struct Sources(pub BTreeMap<String, Source>);
+pub struct ServiceFiles(pub BTreeMap<String, ServiceFile>);
 
-impl Sources {
+impl ServiceFiles {
     /// Whether there is a file to install for this service.
-    pub fn has_files_of(&self, service: &Service) -> bool {
+    pub fn has_files_of(&self, service: &ManagedService) -> bool {
         self.0.keys().any(|name| service.places.has(name))
     }
 
@@ -38,7 +38,7 @@ impl Sources {
     }
 
     /// Tests whether `NAME.local` leaves a file to the node.
-    pub(crate) fn local_files(&self, service: &Service) -> impl Fn(&str) -> bool + use<> {
+    pub(crate) fn local_files(&self, service: &ManagedService) -> impl Fn(&str) -> bool + use<> {
         let list = self.text(&service.list_name("local"));
         move |name| lines(&list).any(|line| is_within(name, line.trim_end_matches('/')))
     }
@@ -54,7 +54,11 @@ pub fn stem(name: &str) -> &str {
 /// # Errors
 /// If a file cannot be read, because leaving it out would delete it from the host. Also if it is a symbolic link, with
 /// which a commit could publish any file that the caller can read.
-pub fn read_sources(tree: &Path, node: &str, services: &[Service]) -> Result<Sources, Message> {
+pub fn read_sources(
+    tree: &Path,
+    node: &str,
+    services: &[ManagedService],
+) -> Result<ServiceFiles, Message> {
     let tree = tree.canonicalize().map_err(file_error("read", tree))?;
     let mut layers = Places::default();
     for entry in fs::read_dir(&tree).map_err(file_error("read", &tree))? {
@@ -70,10 +74,10 @@ pub fn read_sources(tree: &Path, node: &str, services: &[Service]) -> Result<Sou
         return Err(format!("{layer} is not a directory").into());
     }
 
-    let names = Vec::from_iter(services.iter().flat_map(Service::names));
-    let mut found = Sources::default();
+    let names = Vec::from_iter(services.iter().flat_map(ManagedService::names));
+    let mut found = ServiceFiles::default();
     for (name, paths) in sources(files.keys().map(String::as_str), node, &names) {
-        let mut source = Source::default();
+        let mut source = ServiceFile::default();
         for (index, path) in paths.into_iter().enumerate() {
             let plaintext = path.strip_suffix(SUFFIX).unwrap_or(path);
             if index == 0 && plaintext.ends_with(APPEND) {
@@ -90,13 +94,13 @@ pub fn read_sources(tree: &Path, node: &str, services: &[Service]) -> Result<Sou
     Ok(found)
 }
 
-impl Source {
-    fn append(&mut self, path: &str, entry: Option<&Entry>) -> Result<(), Message> {
+impl ServiceFile {
+    fn append(&mut self, path: &str, entry: Option<&HostEntry>) -> Result<(), Message> {
         let Some(entry) = entry else {
             return Err(Message::new(format!("the secret {path} is not decrypted on this node"))
                 .hint("run `eccfg pull`"));
         };
-        let Content::File(Bytes(bytes)) = &entry.content else {
+        let EntryContent::File(Bytes(bytes)) = &entry.content else {
             return Err(
                 Message::new(format!("{path} is a symbolic link")).hint("commit the file itself")
             );

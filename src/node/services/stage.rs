@@ -11,13 +11,13 @@ use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 
 use crate::files::{Places, file_error, inside};
-use crate::plan::Plan;
-use crate::service::{Service, Step, lines};
+use crate::plan::InstallPlan;
+use crate::service::{ManagedService, Step, lines};
 
 const NONE: Option<&str> = None;
 
 /// Runs these steps for each service, and adds the generated files and the warnings to its plan.
-pub fn run(plans: &mut [(&Service, Plan)], steps: &[Step]) -> Result<(), Message> {
+pub fn run(plans: &mut [(&ManagedService, InstallPlan)], steps: &[Step]) -> Result<(), Message> {
     // Without files in the repository, the host gets its own back, which it has run with.
     let mut plans =
         Vec::from_iter(plans.iter_mut().filter(|(_, plan)| !plan.wanted.files.is_empty()));
@@ -50,7 +50,7 @@ pub fn run(plans: &mut [(&Service, Plan)], steps: &[Step]) -> Result<(), Message
     result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
-fn mount_files(service: &Service, plan: &Plan) -> Result<Places, Message> {
+fn mount_files(service: &ManagedService, plan: &InstallPlan) -> Result<Places, Message> {
     let directory = service.state.join("stage");
     service.create_state()?;
     fs::create_dir_all(&directory).map_err(file_error("create", &directory))?;

@@ -172,7 +172,7 @@ fn file_that_only_the_release_has_gets_a_trial_and_is_not_in_the_first_snapshot(
     assert!(machine.has("default/fatal.txt"));
 
     let printed = fails(pull(&["pull"]));
-    assert!(printed.contains("reverted to the previous revision"), "{printed}");
+    assert!(printed.contains("reverted to its previous files"), "{printed}");
     assert_eq!(machine.files(), ["default/ecelerity.conf"]);
     assert_eq!(machine.ok("status"), "M    default/ecelerity.conf\n");
 }

@@ -3,7 +3,7 @@
 
 use std::env;
 
-use ecconfigd_services::{Service, Step};
+use ecconfigd_services::{ManagedService, Step};
 
 use crate::{Context, Error};
 
@@ -11,11 +11,11 @@ use crate::{Context, Error};
 const HELPER: &str = "eccfg helper";
 
 /// The adopted services. A user's checkout has none.
-pub fn adopted(context: Context<'_>) -> Result<Vec<Service>, Error> {
+pub fn adopted(context: Context<'_>) -> Result<Vec<ManagedService>, Error> {
     if !context.is_node() {
         return Ok(Vec::new());
     }
-    Service::adopted(context.layout).map_err(Error::Refused)
+    ManagedService::adopted(context.layout).map_err(Error::Refused)
 }
 
 /// The command line that runs `step` for the services, and then `other`.
@@ -26,7 +26,8 @@ pub fn with_services(
 ) -> Result<Option<String>, Error> {
     // The helper itself checks the permissions of files, and finds their drift.
     let is_built_in = matches!(step, Step::Check | Step::Test);
-    let takes_part = |service: &Service| service.has(step) || (is_built_in && service.has_files());
+    let takes_part =
+        |service: &ManagedService| service.has(step) || (is_built_in && service.has_files());
     if !adopted(context)?.iter().any(takes_part) {
         return Ok(other);
     }
@@ -49,5 +50,5 @@ pub fn command_name<'a>(variable: &'a str, line: &str) -> &'a str {
 
 /// The top-level names that this node uses for its services. An invalid description is reported as the node's failure.
 pub fn installed_names(context: Context<'_>) -> Vec<String> {
-    adopted(context).unwrap_or_default().iter().flat_map(Service::names).collect()
+    adopted(context).unwrap_or_default().iter().flat_map(ManagedService::names).collect()
 }

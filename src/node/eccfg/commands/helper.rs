@@ -10,7 +10,9 @@ use std::time::Duration;
 
 use ecconfigd_agent::{TREE_VARIABLE, known_name};
 use ecconfigd_base::message::Message;
-use ecconfigd_services::{MAX_REQUEST, Request, Service, Sources, Step, read_sources};
+use ecconfigd_services::{
+    HelperRequest, MAX_REQUEST, ManagedService, ServiceFiles, Step, read_sources,
+};
 
 use crate::Error;
 use crate::session::Session;
@@ -26,13 +28,13 @@ type Response = Result<String, String>;
 pub fn run(session: &Session, action: &str) -> Result<(), Error> {
     let step =
         action.parse().map_err(|_| Error::usage(format!("unknown action {action:?}"), []))?;
-    let services = Service::adopted(&session.layout).map_err(Error::Refused)?;
+    let services = ManagedService::adopted(&session.layout).map_err(Error::Refused)?;
     if services.is_empty() {
         return Err(Error::refused("this node has no services", ["see `eccfg help adopt`"]));
     }
-    let mut sources = Sources::default();
+    let mut sources = ServiceFiles::default();
     if matches!(step, Step::Check | Step::Reload | Step::Restart)
-        && services.iter().any(Service::has_files)
+        && services.iter().any(ManagedService::has_files)
     {
         let tree =
             std::env::var_os(TREE_VARIABLE).map_or(session.layout.working_copy(), PathBuf::from);
@@ -40,7 +42,7 @@ pub fn run(session: &Session, action: &str) -> Result<(), Error> {
         sources = read_sources(&tree, &node, &services).map_err(Error::Refused)?;
     }
 
-    let request = Request { step, sources };
+    let request = HelperRequest { step, sources };
     // With `--root`, eccfg keeps the caller's privileges.
     let output = if session.layout.is_system() {
         send(session, &request)?.map_err(|text| Message::decode(&text))
@@ -50,7 +52,7 @@ pub fn run(session: &Session, action: &str) -> Result<(), Error> {
     session.output.print_bytes(output.map_err(Error::Refused)?.as_bytes())
 }
 
-fn send(session: &Session, request: &Request) -> Result<Response, Error> {
+fn send(session: &Session, request: &HelperRequest) -> Result<Response, Error> {
     let path = session.layout.helper_socket();
     let mut stream = UnixStream::connect(&path).map_err(|error| {
         let hint = match error.kind() {

@@ -11,7 +11,7 @@ use ecconfigd_base::package_switch::SwitchStep;
 use ecconfigd_base::print::printable;
 use ecconfigd_base::secret_path;
 use ecconfigd_base::service_files::{SHARED, sources};
-use ecconfigd_services::{Service, Sources, Step, host_sources, read_sources};
+use ecconfigd_services::{ManagedService, ServiceFiles, Step, host_sources, read_sources};
 use ecconfigd_worktree::{FileStatus, FileVersion, Snapshots, WorkingCopy, WorkingCopyLock};
 use git2::FileMode;
 use nix::unistd::geteuid;
@@ -33,7 +33,7 @@ pub struct Adoption {
     /// The names that the services use in `default`, apart from those that were adopted before.
     new_names: Vec<String>,
     /// The host's files of the services for which the working copy has none.
-    found: Sources,
+    found: ServiceFiles,
     enable: SwitchStep,
 }
 
@@ -49,10 +49,10 @@ pub fn prepare(session: &Session, names: &[String]) -> Result<Adoption, Error> {
     }
     let directory = quoted(&layout.adopted_services());
     let mut commands = vec![format!("umask 022 && mkdir -p {directory}")];
-    let (mut new_names, mut found) = (Vec::new(), Sources::default());
+    let (mut new_names, mut found) = (Vec::new(), ServiceFiles::default());
     for name in names {
         let file = description(session, name)?;
-        let service = Service::load(layout, &file).map_err(Error::Refused)?;
+        let service = ManagedService::load(layout, &file).map_err(Error::Refused)?;
         commands.push(format!("ln -sf {} {directory}", quoted(&file)));
         if layout.adopted_services().join(format!("{name}.conf")).exists() {
             continue;
@@ -70,7 +70,7 @@ pub fn prepare(session: &Session, names: &[String]) -> Result<Adoption, Error> {
         // What an earlier adoption has recorded is out of date.
         commands.push(format!("find {} -maxdepth 1 -type f -delete", quoted(&service.state)));
     }
-    Service::adopted(layout).map_err(Error::Refused)?.iter().try_for_each(ensure_running)?;
+    ManagedService::adopted(layout).map_err(Error::Refused)?.iter().try_for_each(ensure_running)?;
     if layout.has_systemd() {
         commands.push(ENABLE_HELPER.to_owned());
         commands.extend((!new_names.is_empty()).then(|| ENABLE_WATCH.to_owned()));
@@ -80,7 +80,7 @@ pub fn prepare(session: &Session, names: &[String]) -> Result<Adoption, Error> {
     Ok(Adoption { new_names, found, enable })
 }
 
-fn ensure_running(service: &Service) -> Result<(), Error> {
+fn ensure_running(service: &ManagedService) -> Result<(), Error> {
     let note = "the services must be running, because their files become the node's only snapshot";
     service.run(Step::Test).map(drop).map_err(|error| Error::Refused(error.note(note)))
 }
@@ -176,7 +176,7 @@ fn remove_files(
     Ok(working_copy.check_out_without(lock, is_used)?)
 }
 
-fn outcome(new_names: &[String], found: &Sources) -> Message {
+fn outcome(new_names: &[String], found: &ServiceFiles) -> Message {
     if new_names.is_empty() {
         return Message::new("ecuser can now have root run the commands of these services");
     }
