@@ -284,8 +284,6 @@ fn retry_on_a_new_node_and_undo_of_an_exposure_may_close_a_port() {
         let output = site.eccfg(arguments).envs(variables).output().unwrap();
         assert_eq!(site.loaded(), "250 550 LOCAL", "{}", text(&output));
     };
-    // A node is new until it has confirmed a snapshot.
-    assert!(site.eccfg(&["pull"]).envs(variables).output().unwrap().status.success());
     site.clone.push_file("a.conf", "250 550 LOCAL");
     assert_closes(&["pull", "--retry"]);
 

@@ -23,6 +23,7 @@ use crate::{Error, disk};
 pub const BOOT: &str = "boot";
 /// The latest fetched commit on that branch.
 pub const UPSTREAM: &str = "refs/remotes/origin/boot";
+const PLACEHOLDER: &str = "Local placeholder, replaced by the next pull";
 
 const SUBCLUSTER_KEY: &str = "eccfg.subcluster";
 const ORIGIN_KEY: &str = "remote.origin.url";
@@ -240,8 +241,14 @@ impl Checkout {
         let tree = repository.find_tree(write_tree(repository, files)?)?;
         let parent = repository.find_commit(parent)?;
         let author = Signature::now("eccfg", "eccfg@localhost")?;
-        let message = "Local placeholder, replaced by the next pull";
-        Ok(repository.commit(None, &author, &author, message, &tree, &[&parent])?)
+        Ok(repository.commit(None, &author, &author, PLACEHOLDER, &tree, &[&parent])?)
+    }
+
+    /// Whether this node has created the commit, as for the files that it had before its first release.
+    pub fn is_placeholder(&self, commit: Oid) -> bool {
+        self.repository
+            .find_commit(commit)
+            .is_ok_and(|commit| commit.message_bytes() == PLACEHOLDER.as_bytes())
     }
 
     pub(crate) fn tree(&self, commit: Oid) -> Result<Oid, Error> {

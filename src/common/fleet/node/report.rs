@@ -78,11 +78,6 @@ impl NodeMemory {
         self.is_touched
     }
 
-    /// Whether the mail server has not run any stable release yet, but at most the files that it had before.
-    pub fn is_new_node(&self) -> bool {
-        self.last_stable.is_none()
-    }
-
     /// Whether a failure would revert `current`.
     pub fn is_watching(&self) -> bool {
         matches!(self.phase, Phase::Watching { .. }) && !self.assignment.is_held

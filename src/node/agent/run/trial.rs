@@ -214,7 +214,8 @@ impl Run<'_> {
 
         // An undo may close any port. On a new node, only a person knows whether the ports of a distribution's default
         // configuration are receiving mail.
-        let is_new_node = self.memory.is_new_node();
+        let is_new_node = self.memory.snapshots().next().is_none()
+            || self.working_copy.own_checkout().is_placeholder(current.release.own.commit.into());
         let may_hide = is_leaving || (is_new_node && self.update.mode.retries_rejected);
         let before = current.release.id();
         let mut baseline =

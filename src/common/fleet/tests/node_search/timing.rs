@@ -155,7 +155,7 @@ fn adopted_node_keeps_its_first_snapshot_until_a_retry_or_another_release() {
     node.settle();
     assert_eq!([node.world.host.live, node.world.host.loaded], [Files::of(EARLIER); 2]);
     assert_eq!(node.checks("+++"), NodeAction::Nothing);
-    assert!(node.world.memory.has_rejected_assignment(true) && node.world.memory.is_new_node());
+    assert!(node.world.memory.has_rejected_assignment(true));
 
     let retry = Orders { retries: 1, ..Orders::default() };
     let fix = Orders { assigned: 1, stable: 1, ..Orders::default() };
