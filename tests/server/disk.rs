@@ -158,7 +158,8 @@ fn rollout_can_be_aborted_on_a_full_disk() {
         node.ok("pull");
         assert_eq!(node.read("a.conf"), "bad\n");
         fill(&server, 0);
-        node.ok("rollout abort");
+        // It warns about the disk if the server has already noticed.
+        succeeds(node.eccfg(&["rollout", "abort"]));
         node.warns("pull");
         assert_eq!(node.read("a.conf"), "good\n");
     });
