@@ -181,17 +181,18 @@ in_host systemctl --quiet disable --now eccfg-watch.service
 check_equal "success" "$(unit Result eccfg-watch)" "it stops cleanly"
 
 # The packaged helper.
-helper=/usr/lib/ecconfigd/momentum-helper
-check_output "run .$helper --enable" "doctor recommends the helper" eccfg doctor
-check_code 1 "it cannot be enabled without Momentum's unit" in_host $helper --enable
+check_output "run .eccfg adopt momentum" "doctor recommends the helper" eccfg doctor
+check_code 1 "it cannot be enabled without Momentum's unit" eccfg adopt momentum
 printf '%s\n' '[Service]' 'ExecStart=/bin/sleep infinity' >"$host_root/etc/systemd/system/ecelerity.service"
 in_host systemctl daemon-reload
 printf '%s\n%s' "ECCFG_HEALTH='systemctl --quiet is-active ecelerity'" "ECCFG_RESTART='sudo true'" >"$host_root$etc/environment"
 check_output '^failed +commands: ECCFG_RESTART runs sudo' "doctor rejects sudo" eccfg doctor
-check "root enables the helper in one step, which can be repeated" sh_in_host "$helper --enable && $helper --enable"
-check_equal 1 "$(grep -c 'eccfg helper restart' "$host_root$etc/environment")" "the command is set once"
+sed -i /^ECCFG_RESTART/d "$host_root$etc/environment"
+check "root enables the helper in one step, which can be repeated" sh_in_host "eccfg adopt momentum && eccfg adopt momentum"
+check_equal momentum.conf "$(in_host ls /etc/eccfg/services)" "the service is adopted once"
 check_output '^passed +commands' "doctor accepts that" eccfg doctor
-check_output 'invalid action' "ecuser cannot pass an option to the helper" as ecuser helper -- --enable
+check_output 'unknown action' "ecuser cannot pass an option to the helper" as ecuser helper -- --enable
+check_output 'only root can adopt' "ecuser cannot adopt a service" as ecuser adopt postfix
 printf '%s\n' "ECCFG_RELOAD='! grep -rq fatal $etc/conf/default || pkill -fx \"/bin/sleep infinity\"; sleep 1'" >>"$host_root$etc/environment"
 drop_in ecelerity.service <<<$'[Service]\nUser=ecuser'
 in_host systemctl start ecelerity
