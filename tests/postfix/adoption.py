@@ -5,11 +5,12 @@ import shutil
 import smtplib
 from pathlib import Path
 
-from fleet import ETC, EXAMPLE, PROGRAMS, ROOT, Fleet, append, run
+from fleet import ETC, ROOT, SERVICES, Fleet, append, description, run, until
 from mail import HOST
 
 SITES = Path(__file__).with_name("sites")
 POSTFIX = Path("/etc/postfix")
+PID_FILE = Path("/run/opendkim/opendkim.pid")
 
 
 class Adoption(Fleet):
@@ -18,7 +19,7 @@ class Adoption(Fleet):
     size = 0
 
     def install_host(self):
-        """Starts Postfix as its package leaves it. The changes to the host end with the scenario."""
+        """Resets the host to what the packages leave. The changes to the host end with the scenario."""
         for directory in map(Path, ["/etc", "/var/spool/postfix", "/var/lib/postfix"]):
             copy = ROOT / "host" / directory.relative_to("/")
             if copy.exists():
@@ -48,31 +49,49 @@ class Adoption(Fleet):
             table.chmod(0o640)
             shutil.chown(table, group="postfix")
 
+    def adopt(self, name, services):
+        """Starts the host's daemons, and adopts them as a new node. Returns the output."""
+        run("postfix", "start")
+        if "opendkim" in services:
+            run("opendkim", "-x", "/etc/opendkim.conf")
+        # The sites' files name absolute paths, so the node's /etc is that of the host.
+        shutil.copytree(SERVICES, ROOT / name / "usr/share/ecconfigd/services")
+        (ROOT / name / "etc").symlink_to("/etc")
+        self.bootstrap(name)
+        for service in services:
+            text = re.sub(r"(?m)^(?!files|secrets|permissions)(\w+ = )", r"\1ECCFG_ROOT=; ", description(service))
+            append(Path(f"/etc/eccfg/{service}.conf"), text)
+        return self.at(name, "adopt", *services).stdout
+
+    def stop_host(self):
+        run("postfix", "stop")
+        if PID_FILE.exists():
+            run("kill", PID_FILE.read_text().strip())
+            until("OpenDKIM has stopped", lambda: run("pgrep", "--exact", "opendkim", check=False).returncode)
+
     def adopt_and_deploy(self, site, listeners):
         self.connect()
         self.install_host()
         self.configure_host(site)
         expected = [run("postconf", option).stdout for option in ("-n", "-M")]
-        login = dict(zip(["ECCFG_USERNAME", "ECCFG_PASSWORD"], self.login[1::2]))
-        adopted = run("env", *map("=".join, login.items()), f"PATH={PROGRAMS}", EXAMPLE / "eccfg-postfix",
-                      "-w", self.conf, "adopt").stdout
-        assert "default/postfix/mail.key (secret)" in adopted and "postfix-script" not in adopted, adopted
-        append(self.conf / "global/ecconfigd.conf", 'probe "mail" { accept = ( "postmaster@example.com" ) }')
+        services = ["postfix", *(["opendkim"] if (SITES / site / "opendkim.conf").exists() else [])]
+        adopted = self.adopt("first", services)
+        assert "default/postfix/mail.key.age\n" in adopted and "postfix-script" not in adopted, adopted
+        append(ROOT / "first" / ETC / "conf/global/ecconfigd.conf", 'probe "mail" { accept = ( "postmaster@example.com" ) }')
+        self.at("first", "commit", "--add-all", "--message", f"Adopt {site}")
+        # A new node starts with the stable release.
+        until("the rollout is complete", lambda: self.at("first", "pull", "--auto") and
+              self.json("rollout", "status")["state"] == "complete")
+        self.stop_host()
 
         self.install_host()
-        run("postfix", "start")
-        node = ROOT / "fresh"
-        command = f"{EXAMPLE}/eccfg-postfix -w {node / ETC}/conf"
-        for action in "check", "reload", "restore", "health", "listeners":
-            append(node / ETC / "environment", f'ECCFG_{action.upper()}="{command} {action}"')
-        self.bootstrap("fresh")
-        self.eccfg("commit", "--add-all", "--message", f"Adopt {site}")
+        self.adopt("fresh", services)
         self.at("fresh", "pull")
 
         assert [run("postconf", option).stdout for option in ("-n", "-M")] == expected, "the settings differ"
         self.figure(f"{len(expected[0].splitlines())} parameters and {len(expected[1].splitlines())} services are equal")
         assert run("stat", "-c", "%a %U:%G", POSTFIX / "mail.key").stdout == "600 root:root\n"
-        assert run(*command.split(), "listeners").stdout.splitlines() == listeners
+        assert self.at("fresh", "helper", "listeners").stdout.splitlines() == listeners
         report = self.json("nodes", "fresh")[0]
         assert (report["state"], report.get("probe")) == ("ok", None), report
         with smtplib.SMTP(HOST, timeout=20) as smtp:
@@ -82,4 +101,4 @@ class Adoption(Fleet):
         run("postconf", "-e", "relayhost = [emergency.example.com]")
         self.at("fresh", "pull", "--auto")
         report = self.json("nodes", "fresh")[0]
-        assert (report["state"], report["uncommitted"]) == ("drift", "/etc/postfix/main.cf"), report
+        assert (report["state"], report["uncommitted"]) == ("drift", f"{ROOT}/fresh/etc/postfix/main.cf"), report

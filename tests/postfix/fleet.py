@@ -3,6 +3,7 @@
 import hashlib
 import json
 import os
+import re
 import shutil
 import ssl
 import subprocess
@@ -15,7 +16,9 @@ PROGRAMS = Path(os.environ.get("BIN_DIR", ""))
 PROJECT = Path(__file__).resolve().parents[2]
 ROOT = Path("/run/fleet")
 # A copy, because Postfix's own user may be unable to enter the project's directory.
-EXAMPLE = ROOT / "example"
+EXAMPLE = ROOT / "examples/postfix"
+SERVICES = ROOT / "services"
+OPENDKIM = PROJECT / "tests/postfix/opendkim-service"
 ETC = "opt/msys/ecelerity/etc"
 SERVER = f"{HOST}:2027"
 RECEIVER_PORT, POLICY_PORT, CLOSED_PORT = 2600, 2601, 2602
@@ -92,29 +95,35 @@ def append(path, text):
         file.write(text + "\n")
 
 
+def description(service):
+    """The packaged description, with commands for OpenDKIM that need no systemd."""
+    text = (SERVICES / f"{service}.conf").read_text().replace("-x /etc/", "-x $ECCFG_ROOT/etc/")
+    text = text.replace("systemctl reset-failed opendkim; ", "")
+    return re.sub(r"systemctl (restart|status) .*opendkim", rf"{OPENDKIM} \1", text)
+
+
 class Node:
     """A Postfix instance, the agent that manages it, and the application that sends mail through it."""
 
     def __init__(self, number):
         self.name, self.port = f"mta{number}", 2500 + number
-        self.root, self.instance = ROOT / self.name, ROOT / f"postfix{number}"
+        self.root = ROOT / self.name
+        self.config = self.root / "etc/postfix"
         self.sender, self.earlier_reloads = None, 0
-        self.environment = []
-        run(EXAMPLE / "create-instance", self.instance, self.port)
+        self.services, self.environment = ["postfix"], []
+        run(EXAMPLE / "create-instance", self.root, self.port)
 
-    def start(self, bootstrap, rate):
-        command = f"{EXAMPLE}/eccfg-postfix -c {self.instance}/etc -w {self.root / ETC}/conf"
-        for action in "check", "reload", "restore", "health", "metrics", "listeners":
-            append(self.root / ETC / "environment", f'ECCFG_{action.upper()}="{command} {action}"')
+    def start(self, fleet, rate):
+        fleet.bootstrap(self.name)
+        fleet.at(self.name, "adopt", *self.services)
         append(self.root / ETC / "environment", "\n".join(self.environment))
-        bootstrap(self.name)
-        run(*command.split(), "reload")
+        fleet.at(self.name, "pull")
         self.sender = Sender(self.name, self.port, rate)
         spawn(self.name, PROGRAMS / "eccfg", "--root", self.root, "watch")
 
     def count(self, text):
         """Counts the occurrences in Postfix's log."""
-        return (self.instance / "log").read_text().count(text)
+        return (self.root / "log").read_text().count(text)
 
     def reloads(self):
         """Counts the reloads since the change was committed."""
@@ -142,6 +151,7 @@ class Fleet:
         Path("/proc/sys/net/unix/max_dgram_qlen").write_text("512")
         ROOT.mkdir()
         shutil.copytree(PROJECT / "examples/postfix", EXAMPLE)
+        shutil.copytree(PROJECT / "packaging/services", SERVICES)
         self.nodes = [Node(number) for number in range(1, self.size + 1)]
         self.canary, self.figures, self.committed = next(iter(self.nodes), None), [], None
         self.receiver = Receiver(RECEIVER_PORT)
@@ -156,7 +166,7 @@ class Fleet:
                SETTINGS.format(waves=waves, bake=self.bake, gates=gates, source=OUTSIDE))
         self.eccfg("commit", "--add-all", "--now", "--message", "Add Postfix")
         for node in self.nodes:
-            node.start(self.bootstrap, canary_rate if node is self.canary else 2)
+            node.start(self, canary_rate if node is self.canary else 2)
         until("all nodes accept mail", lambda: all(len(node.sender.accepted()) >= 2 for node in self.nodes))
         until("all nodes are healthy", lambda: all(report["state"] == "ok" for report in self._reports()))
         time.sleep(baseline)
@@ -235,9 +245,9 @@ class Fleet:
             client.stop()
 
         def is_empty(node):
-            run("postsuper", "-c", node.instance / "etc", "-H", "ALL")
-            run("postqueue", "-c", node.instance / "etc", "-f")
-            return not run("postqueue", "-c", node.instance / "etc", "-j").stdout
+            run("postsuper", "-c", node.config, "-H", "ALL")
+            run("postqueue", "-c", node.config, "-f")
+            return not run("postqueue", "-c", node.config, "-j").stdout
 
         until("the queues are empty", lambda: all([is_empty(node) for node in self.nodes]))
         return ([attempt.subject for client in self.clients() for attempt in client.accepted()],
@@ -256,6 +266,6 @@ class Fleet:
         target.mkdir(parents=True)
         for path in ROOT.glob("*.log"):
             shutil.copy(path, target)
-        for path in ROOT.glob("postfix*/log"):
-            shutil.copy(path, target / f"{path.parent.name}.log")
+        for path in ROOT.glob("*/log"):
+            shutil.copy(path, target / f"{path.parent.name}-postfix.log")
         return target

@@ -315,7 +315,7 @@ def open_relay(fleet):
 @scenario
 def new_open_relay(fleet):
     fleet.start(baseline=0, canary_rate=5)
-    services = (fleet.canary.instance / "etc/master.cf").read_text()
+    services = (fleet.canary.config / "master.cf").read_text()
     append(fleet.conf / fleet.canary.name / "postfix/master.cf",
            f"{services}{HOST}:{CLOSED_PORT} inet n - n - - smtpd -o mynetworks=0.0.0.0/0")
     fleet.change()

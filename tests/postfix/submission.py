@@ -3,7 +3,7 @@
 import subprocess
 import time
 
-from fleet import ETC, EXAMPLE, ROOT, Fleet, append, run
+from fleet import ETC, EXAMPLE, ROOT, Fleet, append, description, run
 from mail import HOST, MAIL_HOST, PASSWORD, USER, Submitter
 
 KEYS = ROOT / "keys"
@@ -30,11 +30,11 @@ SUBMISSION = """{host}:{port} inet n - n - - smtpd
 OPENDKIM_CONF = """Mode s
 Domain example.com
 Selector mail
-KeyFile {instance}/opendkim/mail.key
+KeyFile {root}/etc/opendkim/mail.key
 UserID opendkim
 UMask 0
-Socket local:{instance}/queue/milter/opendkim
-PidFile {instance}/queue/milter/opendkim.pid"""
+Socket local:{root}/queue/milter/opendkim
+PidFile {root}/queue/milter/opendkim.pid"""
 
 
 def submission_port(node):
@@ -81,14 +81,20 @@ class SubmissionFleet(Fleet):
 
     def _write_node_files(self, node):
         own = self.conf / node.name
-        services = (node.instance / "etc/master.cf").read_text()
+        services = (node.config / "master.cf").read_text()
         append(own / "postfix/master.cf", services + SUBMISSION.format(host=HOST, port=submission_port(node)))
-        append(own / "opendkim.conf", OPENDKIM_CONF.format(instance=node.instance))
-        run("install", "-d", "-o", "opendkim", node.instance / "queue/milter")
-        run("install", "-d", "-m", "1777", node.instance / "mail")
+        append(own / "opendkim.conf", OPENDKIM_CONF.format(root=node.root))
+        run("install", "-d", "-o", "opendkim", node.root / "queue/milter")
+        run("install", "-d", "-m", "1777", node.root / "mail")
+        # Only a running service can be adopted. The repository replaces this configuration.
+        append(node.root / "etc/opendkim.conf", OPENDKIM_CONF.format(root=node.root).replace("Mode s", "Mode v"))
+        run("install", "-D", "-o", "opendkim", "-m", "600", KEYS / "dkim.key", node.root / "etc/opendkim/mail.key")
+        run("opendkim", "-x", node.root / "etc/opendkim.conf")
+        append(node.root / "etc/eccfg/opendkim.conf", description("opendkim"))
+        node.services.append("opendkim")
         if self.has_probe_commands:
             submission, netrc = f"smtp://{HOST}:{submission_port(node)}", node.root / ETC / "conf/default/probe.netrc"
-            message = f"probe@example.com nobody@localhost {node.instance}/mail/nobody"
+            message = f"probe@example.com nobody@localhost {node.root}/mail/nobody"
             commands = [f"{EXAMPLE}/probe-login {submission} {netrc}",
                         f"{EXAMPLE}/probe-dkim {submission} {message} --ssl-reqd -k --netrc-file {netrc}",
                         f"{EXAMPLE}/probe-dkim smtp://{HOST}:{node.port} {message}"]
