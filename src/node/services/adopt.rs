@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::LazyLock;
 
 use ecconfigd_base::message::{Message, log_warning};
-use ecconfigd_base::service_files::{APPEND, is_ignored, is_within};
+use ecconfigd_base::service_files::{is_ignored, is_within};
 use ecconfigd_momentum::masking::contains_private_key;
 use regex_automata::meta::Regex;
 
@@ -72,18 +72,24 @@ fn select(
     host: &HostEntries,
     is_local: impl Fn(&str) -> bool,
 ) -> Result<ServiceFiles, Message> {
-    let mut sources = ServiceFiles::default();
-    for (name, entry) in host {
+    let is_candidate = |name: &str| {
         let is_leftover =
             LEFTOVERS.iter().any(|suffix| name[stem(name).len()..].starts_with(suffix));
-        if entry.is_directory()
-            || is_ignored(name)
-            || is_leftover
-            || is_local(name)
-            || name.ends_with(APPEND)
-        {
+        !(host[name].is_directory() || is_ignored(name) || is_leftover || is_local(name))
+    };
+    let candidates = host.keys().filter(|name| is_candidate(name));
+    let mut names = String::from_iter(candidates.map(|name| format!("{name}\n")));
+    if service.has(Step::Adopt) {
+        let (selected, warnings) = service.run_in(Step::Adopt, Path::new("/"), &names)?;
+        lines(&warnings).for_each(log_warning);
+        names = selected;
+    }
+
+    let mut sources = ServiceFiles::default();
+    for line in names.lines() {
+        let Some((name, entry)) = host.get_key_value(line.trim_start_matches(SECRET)) else {
             continue;
-        }
+        };
         let path = service.places.path(name);
         let has_acl = matches!(xattr::get(&path, "system.posix_acl_access"), Ok(Some(_)));
         let (EntryContent::File(content), false) = (&entry.content, has_acl) else {
@@ -93,7 +99,8 @@ fn select(
         };
         let is_closed =
             |directory: &Path| !directory.metadata().is_ok_and(|found| found.mode() & 0o001 != 0);
-        let is_secret = entry.permissions.mode & 0o004 == 0
+        let is_secret = line.starts_with(SECRET)
+            || entry.permissions.mode & 0o004 == 0
             || path.ancestors().skip(1).any(is_closed)
             || contains_private_key(&content.0)
             || has_password(&content.0);
@@ -103,21 +110,7 @@ fn select(
             ServiceFile { content: content.clone(), is_secret, is_executable },
         );
     }
-    if !service.has(Step::Adopt) {
-        return Ok(sources);
-    }
-
-    let names = String::from_iter(sources.0.keys().map(|name| format!("{name}\n")));
-    let (output, warnings) = service.run_in(Step::Adopt, Path::new("/"), &names)?;
-    lines(&warnings).for_each(log_warning);
-    let mut selected = ServiceFiles::default();
-    for line in output.lines() {
-        if let Some((name, mut source)) = sources.0.remove_entry(line.trim_start_matches(SECRET)) {
-            source.is_secret |= line.starts_with(SECRET);
-            selected.0.insert(name, source);
-        }
-    }
-    Ok(selected)
+    Ok(sources)
 }
 
 /// Whether an option such as `bind_pw` is set, or a URL has a password, outside of comments.

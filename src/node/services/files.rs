@@ -21,6 +21,9 @@ use crate::permissions::Permissions;
 
 /// The files of one service are held in memory.
 const MAX_SIZE: u64 = 1 << 30;
+/// A daemon's user could otherwise keep the helper busy, and so delay the revert of another service.
+const MAX_ENTRIES: usize = 100_000;
+const MAX_DEPTH: usize = 16;
 /// Starts the name of a file that has been written, but not yet moved into place.
 pub const NEW_PREFIX: &str = ".eccfg-";
 
@@ -146,10 +149,12 @@ impl Places {
             } else if entry.is_directory() {
                 names.extend(self.list(&name).map_err(file_error("read", &path))?);
             }
-            if size > MAX_SIZE {
-                return Err(
-                    format!("the files are larger than 1 GiB, with {}", path.display()).into()
-                );
+            if size > MAX_SIZE
+                || files.len() + names.len() > MAX_ENTRIES
+                || name.matches('/').count() > MAX_DEPTH
+            {
+                return Err(Message::new(format!("too many or too large files at {}", path.display()))
+                    .note(format!("a service may have 1 GiB, {MAX_ENTRIES} files and {MAX_DEPTH} levels of directories")));
             }
             files.insert(name, entry);
         }
@@ -159,17 +164,18 @@ impl Places {
     fn list(&self, name: &str) -> io::Result<Vec<String>> {
         let directory = self.open(name, &self.path(name), false)?;
         let mut names = Vec::new();
-        for entry in fs::read_dir(inside(&directory))? {
+        for entry in fs::read_dir(inside(&directory))?.take(MAX_ENTRIES + 1) {
             names.extend(entry?.file_name().to_str().map(|file| format!("{name}/{file}")));
         }
         Ok(names)
     }
 
-    /// Opens an entry as the target of a mount. `None` if it is missing or a link, which could lead anywhere.
+    /// Opens an entry as the target of a mount. `None` if it is missing, or a link that another user could point
+    /// anywhere.
     pub fn open_target(&self, name: &str) -> Option<File> {
-        let open_file = |path: &Path| {
-            File::options().read(true).custom_flags(O_NOFOLLOW | O_NONBLOCK).open(path)
-        };
+        let may_follow = is_controlled_by_root(&self.path(name)).unwrap_or(false);
+        let flags = if may_follow { O_NONBLOCK } else { O_NONBLOCK | O_NOFOLLOW };
+        let open_file = |path: &Path| File::options().read(true).custom_flags(flags).open(path);
         self.open(name, &self.path(name), false).or_else(|_| self.at(name, open_file)).ok()
     }
 
@@ -293,9 +299,13 @@ mod tests {
         assert!(write("mail/directory/file", &file).is_err());
         assert!(write("mail/directory", &files["mail"]).is_err());
         assert!(places.remove("mail/directory/file").is_err());
+        lchown(place.join("directory"), Some(1), None).ok();
         assert!(places.open_target("mail/directory").is_none());
         write("mail/link", &file).unwrap();
         assert_eq!(fs::read(place.join("link")).unwrap(), b"new");
         assert_eq!(fs::read(outside.join("file")).unwrap(), b"outside");
+
+        fs::create_dir_all(place.join("a/".repeat(MAX_DEPTH + 1))).unwrap();
+        assert!(places.read_all().unwrap_err().text().contains("too many"));
     }
 }

@@ -185,11 +185,12 @@ impl InstallPlan {
                 );
             }
         }
+        // A service is running with the files that were adopted from it, and a needless restart would refuse mail.
+        let needs_load = self.record.needs_load
+            || !self.record.installed.is_empty()
+            || self.after != self.before;
         let warnings = self.record.warnings.iter().chain(&self.warnings).cloned().collect();
-        (
-            InstallRecord { wanted: self.wanted.digests(), installed, needs_load: true, warnings },
-            own,
-        )
+        (InstallRecord { wanted: self.wanted.digests(), installed, needs_load, warnings }, own)
     }
 
     /// The files that would be lost, because a person has written them.
@@ -262,6 +263,13 @@ mod tests {
         let host = Host { files: files("ab", "own"), ..Host::default() }.install("ab", "");
         assert_eq!(host.install("a", "").files, files("a", "a"));
         assert_eq!(host.install("a", "b").install("a", "").files["b"], host.files["b"]);
+    }
+
+    #[test]
+    fn adopting_the_running_files_needs_no_load() {
+        let host = Host { files: files("ab", "a"), ..Host::default() };
+        assert!(!host.install("a", "").record.needs_load);
+        assert!(host.install("ab", "").record.needs_load);
     }
 
     #[test]

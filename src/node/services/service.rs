@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use crate::files::{Places, file_error};
 
 /// A command that runs longer is killed, so that it cannot keep the lock from a revert.
-const TIMEOUT_SECONDS: &str = "60";
+const TIMEOUT_SECONDS: &str = "45";
 /// The exit status of `timeout` if that time is up.
 const TIMED_OUT: i32 = 124;
 const MAX_OUTPUT: u64 = 16 << 20;
@@ -69,7 +69,8 @@ pub struct ManagedService {
 }
 
 impl ManagedService {
-    /// The services that root has adopted on this node, in the order of their names.
+    /// The services that root has adopted on this node, in the order of their names. A mail server comes last, because
+    /// it needs its filters.
     pub fn adopted(layout: &Layout) -> Result<Vec<Self>, Message> {
         let directory = layout.adopted_services();
         let list = || fs::read_dir(&directory)?.map(|entry| Ok(entry?.path())).collect();
@@ -77,7 +78,10 @@ impl ManagedService {
             if_present(list()).map_err(file_error("read", &directory))?.unwrap_or_default();
         files.retain(|file| file.extension().is_some_and(|extension| extension == "conf"));
         files.sort();
-        files.iter().map(|file| Self::load(layout, file)).collect()
+        let services = files.iter().map(|file| Self::load(layout, file));
+        let mut services: Vec<Self> = services.collect::<Result<_, _>>()?;
+        services.sort_by_key(|service| service.has(Step::Listeners));
+        Ok(services)
     }
 
     /// Reads a description.

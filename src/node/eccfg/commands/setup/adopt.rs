@@ -3,7 +3,7 @@
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use ecconfigd_agent::{first_contact, known_name, report_status};
+use ecconfigd_agent::{fetch_newest, first_contact, known_name, report_status};
 use ecconfigd_api::output::FilesResult;
 use ecconfigd_base::files::act_as_owner_of;
 use ecconfigd_base::message::Message;
@@ -11,6 +11,7 @@ use ecconfigd_base::package_switch::SwitchStep;
 use ecconfigd_base::print::printable;
 use ecconfigd_base::secret_path;
 use ecconfigd_base::service_files::{SHARED, sources};
+use ecconfigd_momentum::assumptions::CONSOLE_PROGRAM;
 use ecconfigd_services::{ManagedService, ServiceFiles, Step, host_sources, read_sources};
 use ecconfigd_worktree::{FileStatus, FileVersion, Snapshots, WorkingCopy, WorkingCopyLock};
 use git2::FileMode;
@@ -27,6 +28,8 @@ const ENABLE_HELPER: &str = "systemctl --quiet enable --now eccfg-helper.socket"
 /// A watch that is already running may be waiting for this command's lock.
 const ENABLE_WATCH: &str = "systemctl --quiet disable --now eccfg-pull.timer && \
     systemctl --quiet enable eccfg-watch.service && systemctl --no-block restart eccfg-watch.service";
+/// Only Momentum can print its running configuration.
+const DISABLE_PUT_RUNNING: &str = "systemctl --quiet disable --now eccfg-put-running.timer";
 
 /// What root has found out and prepared. Nothing on the host has changed yet.
 pub struct Adoption {
@@ -73,7 +76,12 @@ pub fn prepare(session: &Session, names: &[String]) -> Result<Adoption, Error> {
     ManagedService::adopted(layout).map_err(Error::Refused)?.iter().try_for_each(ensure_running)?;
     if layout.has_systemd() {
         commands.push(ENABLE_HELPER.to_owned());
-        commands.extend((!new_names.is_empty()).then(|| ENABLE_WATCH.to_owned()));
+        if !new_names.is_empty() {
+            commands.push(ENABLE_WATCH.to_owned());
+            if !layout.programs().join(CONSOLE_PROGRAM).exists() {
+                commands.push(DISABLE_PUT_RUNNING.to_owned());
+            }
+        }
     }
     let enable =
         SwitchStep::spawn(&commands.join(" && ")).map_err(|error| Error::refused(error, []))?;
@@ -108,7 +116,10 @@ fn description(session: &Session, name: &str) -> Result<PathBuf, Error> {
 pub fn run(session: &Session, adoption: Adoption, result: &mut FilesResult) -> Result<(), Error> {
     let Adoption { new_names, found, enable } = adoption;
     let (lock, mut working_copy) = session.lock_working_copy()?;
-    // First, because this needs a server and a password.
+    // First, because these need a server and a password.
+    if !found.0.is_empty() {
+        ensure_first_node(session, &working_copy, &found)?;
+    }
     let mut recipient = None;
     if found.0.values().any(|source| source.is_secret) {
         let checkout = working_copy.own_checkout();
@@ -153,6 +164,27 @@ pub fn run(session: &Session, adoption: Adoption, result: &mut FilesResult) -> R
     }
     session.output.note(outcome(&new_names, &found));
     Ok(())
+}
+
+/// Fails if the working copy lacks the services' files only because their rollout has not reached this node.
+fn ensure_first_node(
+    session: &Session,
+    working_copy: &WorkingCopy,
+    found: &ServiceFiles,
+) -> Result<(), Error> {
+    let checkout = working_copy.own_checkout();
+    let mut remote = session.connect(working_copy, checkout, LoginAs::Reader)?;
+    let newest = checkout
+        .files(fetch_newest(session.agent(), &mut remote, working_copy)?.first().copied())?;
+    let paths = newest.keys().filter_map(|path| str::from_utf8(path).ok());
+    let names = Vec::from_iter(found.0.keys().cloned());
+    match sources(paths, SHARED, &names).keys().next() {
+        None => Ok(()),
+        Some(name) => Err(Error::refused(
+            format!("{SHARED}/{name} has been committed, but has not reached this node"),
+            ["run `eccfg rollout wait && eccfg pull`, and then adopt the service again"],
+        )),
+    }
 }
 
 fn remove_files(
