@@ -116,10 +116,12 @@ fn select(
 /// Whether an option such as `bind_pw` is set, or a URL has a password, outside of comments.
 fn has_password(content: &[u8]) -> bool {
     static PATTERN: LazyLock<Regex> = LazyLock::new(|| {
-        let option =
-            r#"(^|[ \t{;"])\w*(password|passwd|_pw|privkey|secret_key)"?([=:]|[ \t]+[^\s#])"#;
+        let option = r#"(^|[ \t{;"])\w*(password|passwd|_pw|dnpass|privkey|secret_key|api_key)"?([=:]|[ \t]+[^\s#])"#;
         let url = r"://[^/\s:]*:[^/\s@]+@";
-        Regex::new(&format!(r"(?im)^[^#\n]*({option}|{url})")).expect("the pattern is valid")
+        // Dovecot names a password's scheme in braces, and Exim marks a sensitive option with `hide`.
+        let marked = r":\{[\w-]*(plain|crypt|sha|md5|argon)[\w-]*\}|^[ \t]*hide ";
+        Regex::new(&format!(r"(?im)^[^#\n]*({option}|{url}|{marked})"))
+            .expect("the pattern is valid")
     });
     PATTERN.is_match(String::from_utf8_lossy(content).as_ref())
 }
@@ -162,6 +164,8 @@ mod tests {
             "redis { password = \"x\"; }",
             "connect = host=db password=x",
             "  privkey = x",
+            "postmaster:{SHA512-CRYPT}x",
+            "hide mysql_servers = db/mail/exim/x",
         ] {
             assert!(has_password(format!("a = b\n{line}\n").as_bytes()), "{line}");
         }

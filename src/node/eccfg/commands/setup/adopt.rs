@@ -1,11 +1,12 @@
 //! `eccfg adopt`: has this node manage services that are already running.
 
+use std::fs;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use ecconfigd_agent::{fetch_newest, first_contact, known_name, report_status};
 use ecconfigd_api::output::FilesResult;
-use ecconfigd_base::files::act_as_owner_of;
+use ecconfigd_base::files::{self, act_as_owner_of};
 use ecconfigd_base::message::Message;
 use ecconfigd_base::package_switch::SwitchStep;
 use ecconfigd_base::print::printable;
@@ -13,8 +14,7 @@ use ecconfigd_base::secret_path;
 use ecconfigd_base::service_files::{SHARED, sources};
 use ecconfigd_momentum::assumptions::CONSOLE_PROGRAM;
 use ecconfigd_services::{ManagedService, ServiceFiles, Step, host_sources, read_sources};
-use ecconfigd_worktree::{FileStatus, FileVersion, Snapshots, WorkingCopy, WorkingCopyLock};
-use git2::FileMode;
+use ecconfigd_worktree::{FileStatus, Snapshots, WorkingCopy, WorkingCopyLock};
 use nix::unistd::geteuid;
 
 use crate::Error;
@@ -57,16 +57,17 @@ pub fn prepare(session: &Session, names: &[String]) -> Result<Adoption, Error> {
         let file = description(session, name)?;
         let service = ManagedService::load(layout, &file).map_err(Error::Refused)?;
         commands.push(format!("ln -sf {} {directory}", quoted(&file)));
-        if layout.adopted_services().join(format!("{name}.conf")).exists() {
-            continue;
-        }
-        ensure_running(&service)?;
         let existing = {
             let _acting = act_as_owner_of(&tree).map_err(Error::file(&tree))?;
             let node = known_name(session.agent())?.unwrap_or_default();
             read_sources(&tree, &node, std::slice::from_ref(&service)).map_err(Error::Refused)?
         };
-        if !existing.has_files_of(&service) {
+        let has_files = existing.has_files_of(&service);
+        if has_files && layout.adopted_services().join(format!("{name}.conf")).exists() {
+            continue;
+        }
+        ensure_running(&service)?;
+        if !has_files {
             found.0.extend(host_sources(&service, &existing).map_err(Error::Refused)?.0);
         }
         new_names.extend(service.installed_names());
@@ -146,21 +147,27 @@ pub fn run(session: &Session, adoption: Adoption, result: &mut FilesResult) -> R
     }
 
     for (name, source) in &found.0 {
-        let mut path = format!("{SHARED}/{name}").into_bytes();
-        let (editor, content) = (working_copy.editor(&lock), &source.content.0);
+        let path = format!("{SHARED}/{name}");
+        let content = &source.content.0;
         if let Some(recipient) = recipient.as_ref().filter(|_| source.is_secret) {
-            editor.write_encrypted(
-                &path,
-                encrypt(recipient, &path, content)?.as_bytes(),
+            let path = path.as_bytes();
+            let ciphertext = encrypt(recipient, path, content)?;
+            working_copy.editor(&lock).write_encrypted(
+                path,
+                ciphertext.as_bytes(),
                 Some(content),
             )?;
-            path = secret_path::encrypted(&path);
+            print_file(session.output, FileStatus::Added, &secret_path::encrypted(path), result);
         } else {
-            let id = working_copy.own_checkout().repository.blob(content)?;
-            let mode = if source.is_executable { FileMode::BlobExecutable } else { FileMode::Blob };
-            editor.write_version(0, &path, FileVersion { id, mode: mode.into() })?;
+            // The node uploads the changes to tracked files as drift, and nobody has looked for passwords in these yet.
+            let file = working_copy.paths.tree.join(&path);
+            let mode = if source.is_executable { 0o755 } else { 0o644 };
+            let created = fs::create_dir_all(file.parent().unwrap_or(&file));
+            created
+                .and_then(|()| files::replace(&file, content, mode, None))
+                .map_err(Error::file(&file))?;
+            print_file(session.output, FileStatus::Unknown, path.as_bytes(), result);
         }
-        print_file(session.output, FileStatus::Added, &path, result);
     }
     session.output.note(outcome(&new_names, &found));
     Ok(())
@@ -210,7 +217,9 @@ fn remove_files(
 
 fn outcome(new_names: &[String], found: &ServiceFiles) -> Message {
     if new_names.is_empty() {
-        return Message::new("ecuser can now have root run the commands of these services");
+        return Message::new(
+            "ecuser can have root run the commands of these services, and no files were copied",
+        );
     }
     let grant = Message::new(
         "ecuser, and whoever can commit these services' files, can now become root on this node",
@@ -219,6 +228,8 @@ fn outcome(new_names: &[String], found: &ServiceFiles) -> Message {
     if found.0.is_empty() {
         grant.hint("to install the repository's files and see the result, run `eccfg pull`")
     } else {
-        grant.hint("to deploy the files, run `eccfg commit --message 'Adopt the configuration'`")
+        grant.hint("if a file marked ? has a password, run `eccfg secret add FILE`").hint(
+            "to deploy the files, run `eccfg commit --add-all --message 'Adopt the configuration'`",
+        )
     }
 }
