@@ -1,12 +1,14 @@
 """What must become true once the faults and the work have ended."""
 
 import contextlib
+import itertools
 import time
 
 from . import markers
 from .author import Unavailable
 from .markers import GLOBAL
 from .site import SUBCLUSTERS
+from .transcript import OK, now
 
 # Seconds. The longest that a rollout waits for a node is five minutes.
 TIMEOUT = 330
@@ -19,8 +21,22 @@ def settle(site, before_restore=None):
 
     After a restore of the cluster, `before_restore` has the markers that each node was running, by its name.
     """
-    _eventually("without faults", lambda: list(_differences(site, must_be_complete=False, before_restore=before_restore)))
+
+    def attempt():
+        _finish_failed_starts(site)
+        return list(_differences(site, must_be_complete=False, before_restore=before_restore))
+
+    _eventually("without faults", attempt)
     site.transcript.close_unknown()
+
+
+def _finish_failed_starts(site):
+    """A node without a restart command cannot see that a start has failed. docs/nodes.md says what its person does then."""
+    for node in site.nodes:
+        starts = list(itertools.takewhile(lambda load: load.is_by_hand and markers.bad(load.markers), node.loads()[::-1]))
+        if starts and now() - starts[-1].time > USUAL_TIME:
+            request = site.on_node(site.begin("retry on node", node.subcluster, node.name), node, "pull", "--retry")
+            request.finish(OK, request.response)
 
 
 def repair(site, operators):
