@@ -20,7 +20,8 @@ struct Site {
 
 impl Site {
     /// `settings` are in effect, and `a.conf` has the replies `250 550`: to `in@example.com` and to other recipients.
-    /// Any text after them is advertised as an extension. With `OPEN`, the mail server relays.
+    /// Any text after them is advertised as an extension. With `OPEN`, the mail server relays. With `LOST`, only
+    /// 127.0.0.1 can send to example.com.
     fn new(settings: &str) -> Self {
         let server = Server::start();
         let clone = server.git().clone_of("default");
@@ -34,9 +35,13 @@ impl Site {
         let serve = move |stream: io::Result<_>| -> io::Result<()> {
             let mut stream: std::net::TcpStream = stream?;
             let replies = fs::read(&loaded)?;
+            let is_outside = stream.peer_addr()?.ip() != endpoint.ip();
             stream.write_all(b"220\r\n")?;
             for line in BufReader::new(stream.try_clone()?).lines() {
                 let code = match line? {
+                    line if line.contains("<in@") && is_outside && replies.ends_with(b"LOST") => {
+                        b"454 No relaying"
+                    }
                     line if line == "RCPT TO:<in@example.com>" => &replies[..3],
                     line if line.contains("<eccfg-probe@") => {
                         if replies.ends_with(b"OPEN") {
@@ -101,6 +106,15 @@ fn empty_stanza_reverts_an_open_relay() {
     assert!(!text(&site.eccfg(&["doctor"]).output().unwrap()).contains("relay"));
     let (is_kept, printed) = site.update("250 551 OPEN", &[]);
     assert!(!is_kept && printed.contains("open relay"), "{printed}");
+}
+
+#[test]
+fn lost_domain_is_reverted_although_the_default_source_may_relay() {
+    let site = Site::new(r#"probe { accept = ( "in@example.com" ) }"#);
+    let _peer = HealthyPeer::of(&site.server);
+    assert!(site.update("250 551", &[]).0);
+    let (is_kept, printed) = site.update("250 551 LOST", &[]);
+    assert!(!is_kept && printed.contains("in@example.com was not accepted: 454"), "{printed}");
 }
 
 #[test]

@@ -26,9 +26,8 @@ impl ProbeCheck {
         let is_accepted = (200..300).contains(&code);
         match self {
             Self::Reject(_) | Self::Relay if is_accepted => CheckOutcome::Failed(reply.to_owned()),
-            // Postfix, Momentum, Exim and Sendmail all have this word in their reply. Any other rule, such as one against
-            // unknown domains, may reject the probe although the relay is open.
-            Self::Relay if reply.to_ascii_lowercase().contains("relay") => CheckOutcome::Passed,
+            // Any other rule, such as one against unknown domains, may reject the probe although the relay is open.
+            Self::Relay if is_about_relaying(reply) => CheckOutcome::Passed,
             Self::Relay => CheckOutcome::NotTested(reply.to_owned()),
             // The sender or the EHLO name was rejected, not the recipient. Another client may still be able to relay.
             Self::Reject(_) if !has_reached_rcpt || is_about_helo(reply) => {
@@ -40,6 +39,11 @@ impl ProbeCheck {
             _ => CheckOutcome::Failed(reply.to_owned()),
         }
     }
+}
+
+/// Postfix, Momentum, Exim and Sendmail all have this word in their reply.
+fn is_about_relaying(reply: &str) -> bool {
+    reply.to_ascii_lowercase().contains("relay")
 }
 
 /// Whether a rejection is for the name in EHLO. Postfix delays that until RCPT, and has no status code for it.
@@ -63,6 +67,12 @@ impl CheckResult {
     /// False also for a check that was not tested.
     pub fn has_failed(&self) -> bool {
         matches!(self.outcome, CheckOutcome::Failed(_))
+    }
+
+    /// Whether a recipient that must be accepted is not in one of the mail server's domains.
+    pub fn is_denied_as_relaying(&self) -> bool {
+        let ProbeCheck::Accept(to) = &self.check else { return false };
+        self.cause().is_some_and(|reply| is_about_relaying(&reply.replace(to, "")))
     }
 
     /// The reply or the error, unless the check has passed.

@@ -69,12 +69,21 @@ fn run(target: &ProbeTarget, timeout: Duration, redactor: &Redactor) -> ProbeRou
         return round;
     }
 
-    session.checks = vec![ProbeCheck::Relay];
+    // The default source may relay, so it is accepted even for a domain that the mail server has lost.
+    session
+        .checks
+        .retain(|check| matches!(check, ProbeCheck::Accept(_)) && target.source.is_none());
+    session.checks.push(ProbeCheck::Relay);
     let mut best: Option<CheckResult> = None;
     for source in relay_sources(target) {
         session.source = Some(source);
         let mut attempt = run_session(&session, timeout, redactor);
-        let result = attempt.results.drain(..).find(|result| result.check == ProbeCheck::Relay);
+        let mut results = std::mem::take(&mut attempt.results);
+        let result = results.pop_if(|result| result.check == ProbeCheck::Relay);
+        for denied in results.into_iter().filter(CheckResult::is_denied_as_relaying) {
+            round.results.retain(|earlier| earlier.check != denied.check);
+            round.results.push(denied);
+        }
         round.merge(attempt);
         // The source without a reply may be the one that is not trusted, so the others prove nothing.
         let Some(result) = result else { return round };

@@ -11,7 +11,7 @@ use ecconfigd_base::message::Message;
 use ecconfigd_base::package_switch::SwitchStep;
 use ecconfigd_base::print::printable;
 use ecconfigd_base::secret_path;
-use ecconfigd_base::service_files::{SHARED, sources};
+use ecconfigd_base::service_files::{APPEND, SHARED, is_within, sources};
 use ecconfigd_momentum::assumptions::CONSOLE_PROGRAM;
 use ecconfigd_services::{ManagedService, ServiceFiles, Step, host_sources, read_sources};
 use ecconfigd_worktree::{FileStatus, Snapshots, WorkingCopy, WorkingCopyLock};
@@ -129,6 +129,8 @@ pub fn run(session: &Session, adoption: Adoption, result: &mut FilesResult) -> R
             Some(current_recipient(&mut remote, &checkout.subcluster, &mut result.changed)?);
     }
 
+    confirm_missing_additions(session, &working_copy, &new_names)?;
+
     // With no files for a service, the helper gives the host its own. So such a tree is what the node is running.
     let mut snapshot = None;
     if !new_names.is_empty() {
@@ -192,6 +194,38 @@ fn ensure_first_node(
             ["run `eccfg rollout wait && eccfg pull`, and then adopt the service again"],
         )),
     }
+}
+
+/// Warns if other nodes append their own values to a file, because this host is about to lose its own.
+fn confirm_missing_additions(
+    session: &Session,
+    working_copy: &WorkingCopy,
+    names: &[String],
+) -> Result<(), Error> {
+    let node = known_name(session.agent())?.unwrap_or_default();
+    let files = working_copy.tracked_files()?;
+    let paths = || files.iter().filter_map(|path| str::from_utf8(path).ok());
+    let own = sources(paths(), &node, names);
+    let is_missing = |path: &&str| {
+        let directory = path.split('/').next().unwrap_or_default();
+        let mut others = sources([*path], directory, names).into_keys();
+        let is_only_shared = |name| {
+            own.get(name).is_some_and(|parts| parts.iter().all(|part| is_within(part, SHARED)))
+        };
+        directory != SHARED && path.contains(APPEND) && others.any(is_only_shared)
+    };
+    let Some(path) = paths().find(is_missing) else { return Ok(()) };
+    session.output.warn(
+        Message::new(format!(
+            "there is {}, but {node} has no such file",
+            printable(path.as_bytes())
+        ))
+        .note("this host's own values, such as its name and domains, will be replaced")
+        .hint(format!(
+            "to keep them, first commit them to the same file in {node}/, and run `eccfg pull`"
+        )),
+    );
+    session.output.confirm_on_terminal("Adopt it anyway?")
 }
 
 fn remove_files(
