@@ -155,11 +155,19 @@ impl TrafficHistory {
     }
 
     /// Records the rejections of one round of the SMTP probe. It runs mostly on updated nodes, so they would count
-    /// against the release.
-    pub fn exclude_probe(&mut self, rejections: u64) {
+    /// against the release. A reading since `start` has already counted some of them.
+    pub fn exclude_probe(&mut self, start: u64, rejections: u64) {
         if self.last.is_some() {
             let pending = self.probe.pending.saturating_add(rejections);
             self.probe = ProbeRejections { pending, last_round: rejections };
+            let loaded = self.loaded();
+            let overlapping = self
+                .spans
+                .last_mut()
+                .filter(|span| span.end >= start && Some(span.end) > self.reloaded.max(loaded));
+            if let Some(rejected) = overlapping.and_then(|span| span.counts.rejected.as_mut()) {
+                self.probe.subtract_from(rejected);
+            }
         }
     }
 

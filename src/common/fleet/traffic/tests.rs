@@ -109,7 +109,7 @@ fn rejections_of_the_probe_are_subtracted() {
     let rejected = |name: &str, steps: &[(usize, u64)]| {
         let mut history = TrafficHistory::default();
         for (&(rounds, total), now) in steps.iter().zip((0..).step_by(10)) {
-            (0..rounds).for_each(|_| history.exclude_probe(2));
+            (0..rounds).for_each(|_| history.exclude_probe(now * SECOND, 2));
             record(&mut history, now, &format!("{name}: {total}"));
         }
         let intervals = history.series(100 * SECOND).intervals;
@@ -121,6 +121,20 @@ fn rejections_of_the_probe_are_subtracted() {
     assert_eq!(summary(&[(0, 0), (10, 18), (10, 40)]), [0, 0], "a round overlaps with a reading");
     assert_eq!(summary(&[(0, 0), (10, 0), (10, 0), (0, 50)]), [0, 0, 48], "they are not counted");
     assert_eq!(summary(&[(0, 90), (10, 0), (0, 5)]), [5], "a reset");
+}
+
+#[test]
+fn reading_during_a_round_of_the_probe_is_corrected_afterwards() {
+    let mut history = TrafficHistory::default();
+    record(&mut history, 0, "rejected 0");
+    record(&mut history, 10, "rejected 15");
+    history.exclude_probe(9 * SECOND, 20);
+    record(&mut history, 20, "rejected 23");
+    let intervals = history.series(100 * SECOND).intervals;
+    assert_eq!(
+        Vec::from_iter(intervals.iter().filter_map(|interval| interval.counts.rejected)),
+        [0, 3]
+    );
 }
 
 #[test]

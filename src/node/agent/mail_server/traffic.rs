@@ -147,9 +147,11 @@ impl<'a> MailCounters<'a> {
         self.update(|history| history.follow_release(now(), release, stable));
     }
 
-    /// See [`TrafficHistory::exclude_probe`].
-    pub fn exclude_probe(&self, rejections: u64) {
-        self.update(|history| history.exclude_probe(rejections));
+    /// See [`TrafficHistory::exclude_probe`]. The round has just ended, and took `length`.
+    pub fn exclude_probe(&self, length: Duration, rejections: u64) {
+        // A reading is dated by its start, and may take a while.
+        let start = now().saturating_sub((length + RELOAD_TIMEOUT).as_millis() as u64);
+        self.update(|history| history.exclude_probe(start, rejections));
     }
 
     /// Reads the counters if the last attempt is at least `interval` ago. Returns the time until that is so again.

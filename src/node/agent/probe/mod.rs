@@ -129,11 +129,12 @@ fn run_with_retry(context: Context<'_>, targets: &[ProbeTarget], timeout: Durati
 
 /// Runs one round, and keeps its rejections out of the traffic counters.
 fn run_round(context: Context<'_>, targets: &[ProbeTarget], timeout: Duration) -> ProbeRound {
+    let start = Instant::now();
     let round = smtp::run_round(targets, timeout, &redactor(context));
     if round.rejections > 0
         && let Some(counters) = MailCounters::of(context)
     {
-        counters.exclude_probe(round.rejections);
+        counters.exclude_probe(start.elapsed(), round.rejections);
     }
     round
 }
