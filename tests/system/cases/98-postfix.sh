@@ -126,6 +126,8 @@ check "cm1 gets its own name" as_reader '
     mkdir -p cm1/postfix
     grep ^myhostname default/postfix/main.cf >cm1/postfix/main.cf.append
     sed -i "s/^myhostname.*/myhostname = mx.example.com/" default/postfix/main.cf
+    mkdir -p mta2/postfix
+    echo "smtpd_banner = mta2.example.com ESMTP" >mta2/postfix/main.cf.append
     eccfg check
     eccfg commit --add-all --wait --message "Move the name of cm1"'
 check "postfix.md: add a node" at mta2 guide 2 y
