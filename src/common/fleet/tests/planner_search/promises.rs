@@ -5,7 +5,7 @@ use ecconfigd_api::{Assignment, RolloutAction, RolloutPhase, RolloutStop};
 use ecconfigd_fleet::rollout::RolloutEvent;
 
 use crate::events::Event;
-use crate::history::{Change, Effect, Files, History};
+use crate::history::{Change, Effect, Files, History, Place};
 use crate::site::{NAMES, NodeId, Site};
 use crate::world::World;
 
@@ -53,6 +53,17 @@ fn ensure(holds: bool, promise: &'static str) -> Checked {
     if holds { Ok(()) } else { Err(promise) }
 }
 
+/// Whether a commit is a retry in a subcluster. A fix in `global` is none where only the own changes have failed.
+fn retries_in(world: &World, change: Change, subcluster: usize) -> bool {
+    let is_own = subcluster == 0 && change.place != Place::Global;
+    let pending = world.history.latest_tree(subcluster) ^ world.stable_tree(subcluster);
+    let mut shared = world.history.changes.iter().filter(|other| other.place != Place::West);
+    let has_shared_failed =
+        shared.any(|other| other.files() & pending & world.observed.stopped != 0);
+    let applies = is_own || has_shared_failed || !world.is_stopped(subcluster);
+    change.retries && change.reaches(subcluster) && applies
+}
+
 impl Observed {
     pub fn node(&self, id: NodeId) -> ObservedNode {
         self.subclusters[id.subcluster].nodes[id.index]
@@ -63,8 +74,9 @@ impl Observed {
         match event {
             Event::Commit(change) => {
                 self.halted &= !change.files();
-                let reached = site.subclusters().filter(|subcluster| change.reaches(*subcluster));
-                for subcluster in reached.filter(|_| change.retries) {
+                for subcluster in
+                    site.subclusters().filter(|index| retries_in(world, change, *index))
+                {
                     self.note_retry(world, subcluster);
                 }
             }
@@ -197,7 +209,8 @@ fn check_retries(outcome: &Outcome<'_>, subcluster: usize) -> Checked {
     let is_requested = match outcome.event {
         Some(Event::Command(named, RolloutAction::Retry)) => named == subcluster,
         Some(Event::Commit(change)) => {
-            change.reaches(subcluster) && (change.retries || change.undoes.is_some())
+            retries_in(before, change, subcluster)
+                || change.reaches(subcluster) && change.undoes.is_some()
         }
         _ => false,
     };

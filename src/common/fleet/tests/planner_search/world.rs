@@ -47,7 +47,10 @@ impl World {
             observed: Observed::default(),
         };
         let first = world.with_input(site, |input| Planner::default().step(input));
-        world.states = Rc::new(first.changes);
+        // A silent node would otherwise keep a generation that the later states no longer list.
+        let states = first.changes.into_iter();
+        world.states =
+            Rc::new(states.map(|(name, state)| (name, site.without_counters(state))).collect());
         world.deliver_assignments(site);
         world.settle(site, None).unwrap();
         world
