@@ -281,7 +281,8 @@ mod tests {
     #[test]
     fn links_below_a_place_are_never_followed() {
         let root = tempfile::tempdir().unwrap();
-        let (place, outside) = (root.path().join("mail"), root.path().join("outside"));
+        let place = root.path().join("mail");
+        let outside = root.path().join("outside");
         fs::create_dir_all(&place).unwrap();
         fs::create_dir_all(&outside).unwrap();
         fs::write(outside.join("file"), "outside").unwrap();

@@ -79,7 +79,8 @@ fn save_overwritten(service: &ManagedService, plan: &InstallPlan) -> Result<(), 
     service.create_state()?;
     for (name, entry) in plan.overwritten() {
         saved.write_all([(name, entry)].into_iter())?;
-        let (path, copy) = (service.places.path(name), saved.path(name));
+        let path = service.places.path(name);
+        let copy = saved.path(name);
         log_warning(format!("replacing {}, which is saved as {}", path.display(), copy.display()));
     }
     Ok(())

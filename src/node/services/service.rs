@@ -207,7 +207,9 @@ impl ManagedService {
         input: &str,
     ) -> io::Result<(Option<i32>, String, String)> {
         let create = || memfd_create("eccfg", MemfdFlags::CLOEXEC).map(File::from);
-        let (mut stdin, stdout, stderr) = (create()?, create()?, create()?);
+        let mut stdin = create()?;
+        let stdout = create()?;
+        let stderr = create()?;
         stdin.write_all(input.as_bytes())?;
         stdin.rewind()?;
 

@@ -69,10 +69,16 @@ impl CheckResult {
         matches!(self.outcome, CheckOutcome::Failed(_))
     }
 
-    /// Whether a recipient that must be accepted is not in one of the mail server's domains.
-    pub fn is_denied_as_relaying(&self) -> bool {
+    /// Whether a recipient that must be accepted would be refused for any outside client: as relaying, by a final rule,
+    /// or with an error of the mail system (RFC 3463). Greylisting and DNS rules concern only the probe's address.
+    pub fn is_refused_for_outsiders(&self) -> bool {
         let ProbeCheck::Accept(to) = &self.check else { return false };
-        self.cause().is_some_and(|reply| is_about_relaying(&reply.replace(to, "")))
+        let reply = self.cause().unwrap_or_default().replace(to, "");
+        let is_submission = matches!(self.endpoint.port(), 465 | 587);
+        !is_submission
+            && (is_about_relaying(&reply)
+                || reply.contains("Access denied")
+                || reply.contains(" 4.3."))
     }
 
     /// The reply or the error, unless the check has passed.
@@ -234,5 +240,24 @@ mod tests {
         assert_eq!(both.problems().count(), 1);
         both.merge(round(&[(Accept("a@b".into()), true)]));
         assert_eq!(both.problems().count(), 0);
+    }
+
+    #[test]
+    fn only_refusals_that_any_outside_client_would_get_count() {
+        for (port, reply, expected) in [
+            (25, "454 4.7.1 <relay@b>: Relay access denied", true),
+            (25, "451 4.3.5 Server configuration error", true),
+            (25, "554 5.7.1 <relay@b>: Recipient address rejected: Access denied", true),
+            (587, "554 5.7.1 <relay@b>: Recipient address rejected: Access denied", false),
+            (25, "450 4.2.0 <relay@b>: Recipient address rejected: Greylisted", false),
+            (25, "450 4.7.25 Client host rejected: cannot find your hostname", false),
+        ] {
+            let result = CheckResult {
+                endpoint: ([127, 0, 0, 1], port).into(),
+                check: ProbeCheck::Accept("relay@b".into()),
+                outcome: CheckOutcome::Failed(reply.into()),
+            };
+            assert_eq!(result.is_refused_for_outsiders(), expected, "{port} {reply}");
+        }
     }
 }

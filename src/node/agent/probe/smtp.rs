@@ -69,7 +69,7 @@ fn run(target: &ProbeTarget, timeout: Duration, redactor: &Redactor) -> ProbeRou
         return round;
     }
 
-    // The default source may relay, so it is accepted even for a domain that the mail server has lost.
+    // The default source is usually trusted, so it is accepted even if all outside mail is refused.
     session
         .checks
         .retain(|check| matches!(check, ProbeCheck::Accept(_)) && target.source.is_none());
@@ -80,7 +80,7 @@ fn run(target: &ProbeTarget, timeout: Duration, redactor: &Redactor) -> ProbeRou
         let mut attempt = run_session(&session, timeout, redactor);
         let mut results = std::mem::take(&mut attempt.results);
         let result = results.pop_if(|result| result.check == ProbeCheck::Relay);
-        for denied in results.into_iter().filter(CheckResult::is_denied_as_relaying) {
+        for denied in results.into_iter().filter(CheckResult::is_refused_for_outsiders) {
             round.results.retain(|earlier| earlier.check != denied.check);
             round.results.push(denied);
         }

@@ -52,7 +52,8 @@ pub fn prepare(session: &Session, names: &[String]) -> Result<Adoption, Error> {
     }
     let directory = quoted(&layout.adopted_services());
     let mut commands = vec![format!("umask 022 && mkdir -p {directory}")];
-    let (mut new_names, mut found) = (Vec::new(), ServiceFiles::default());
+    let mut new_names = Vec::new();
+    let mut found = ServiceFiles::default();
     for name in names {
         let file = description(session, name)?;
         let service = ManagedService::load(layout, &file).map_err(Error::Refused)?;
