@@ -326,6 +326,14 @@ class Oracle:
                    and abs(fault.start - loaded) <= 1 and fault.end <= reverted + CLOCK_ERROR
                    for fault in self._possible(["node fault"], target=node.name))
 
+    def _was_killed_in_trial_without_server(self, node, loaded, reverted):
+        """Then the node cannot repeat the trial, and returns to its newest snapshot. See docs/nodes.md."""
+        isolations = [fault for fault in self._possible(["node fault"], target=node.name) if fault.command == "isolate"]
+        outages = self._possible(["server fault"]) + isolations
+        had_no_server = (self._may_not_count(node, loaded, reverted, ["revoke node"])
+                         or any(fault.start <= reverted and loaded <= fault.end for fault in outages))
+        return had_no_server and self._kills(node, loaded, loaded + 1) > 0
+
     def failures_are_remembered(self):
         """A healthy mail server gets a bad tree once, or twice if the first trial was interrupted."""
         for node in self.site.nodes:
@@ -377,6 +385,7 @@ class Oracle:
                 # Two interrupted trials reject a tree, and a retry shows that it may have been withdrawn.
                 is_excused = (self._kills(node, first_run[before], load.time) >= 2
                               or self._had_outage_in_trial(node, first_run[before], load.time)
+                              or self._was_killed_in_trial_without_server(node, first_run[before], load.time)
                               or _any_between(self._retries(), first_run[before], load.time))
                 was_stable = any(time < load.time and stable == before for time, stable in statuses)
                 if was_stable and before <= lasting and not is_excused:
