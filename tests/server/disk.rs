@@ -159,7 +159,7 @@ fn rollout_can_be_aborted_on_a_full_disk() {
         assert_eq!(node.read("a.conf"), "bad\n");
         fill(&server, 0);
         // It warns about the disk if the server has already noticed.
-        succeeds(node.eccfg(&["rollout", "abort"]));
+        succeeds(node.run("rollout abort"));
         node.warns("pull");
         assert_eq!(node.read("a.conf"), "good\n");
     });

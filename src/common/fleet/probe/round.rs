@@ -75,6 +75,7 @@ impl CheckResult {
         let ProbeCheck::Accept(to) = &self.check else { return false };
         let reply = self.cause().unwrap_or_default().replace(to, "");
         let is_submission = matches!(self.endpoint.port(), 465 | 587);
+        // Compares text: Postfix has the same status code for a final `reject` and for a blocklist.
         !is_submission
             && (is_about_relaying(&reply)
                 || reply.contains("Access denied")
