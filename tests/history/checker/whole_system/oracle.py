@@ -329,9 +329,8 @@ class Oracle:
     def _was_killed_in_trial_without_server(self, node, loaded, reverted):
         """Then the node cannot repeat the trial, and returns to its newest snapshot. See docs/nodes.md."""
         isolations = [fault for fault in self._possible(["node fault"], target=node.name) if fault.command == "isolate"]
-        outages = self._possible(["server fault"]) + isolations
         had_no_server = (self._may_not_count(node, loaded, reverted, ["revoke node"])
-                         or any(fault.start <= reverted and loaded <= fault.end for fault in outages))
+                         or any(fault.start <= reverted and loaded <= fault.end for fault in isolations))
         return had_no_server and self._kills(node, loaded, loaded + 1) > 0
 
     def failures_are_remembered(self):
