@@ -74,7 +74,7 @@ fn assert_later_snapshot_is_rejected(machines: &Machines) {
     let mut leader =
         MemberClient::connect(machines.all[0].root(), replica.address, &replica.root).unwrap();
     let snapshot = json!({ "manifest": { "format": NEXT_FORMAT + 1 } });
-    let (_, reason) = leader.request("/v13/snapshot", &snapshot.to_string()).unwrap();
+    let (_, reason) = leader.request("/v1/snapshot", &snapshot.to_string()).unwrap();
     assert!(reason.contains("needs a newer ecconfigd"), "{reason}");
     replica.wait_for_log("upgrade this server");
 }

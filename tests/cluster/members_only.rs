@@ -26,13 +26,13 @@ fn client_without_a_certificate_is_rejected() {
 fn password_gives_no_access_to_member_requests() {
     let machines = Machines::cluster(2);
     for path in [
-        "/v13/append",
-        "/v13/vote",
-        "/v13/propose",
+        "/v1/append",
+        "/v1/vote",
+        "/v1/propose",
         "/packs/0",
         "/objects",
-        "/v13/announce",
-        "/v13/successor/1",
+        "/v1/announce",
+        "/v1/successor/1",
     ] {
         assert_eq!(machines.curl(0, path).json("POST", "{}").status, 404, "{path}");
     }

@@ -16,10 +16,10 @@ const MEMBER_REQUESTS: [(&str, &str); 12] = [
     ("/deleted-objects", r#"["west",[]]"#),
     ("/promise", "null"),
     ("/read", "null"),
-    ("/v13/propose", INTRUDER),
-    ("/v13/vote/0", "null"),
-    ("/v13/append/0", "null"),
-    ("/v13/snapshot/0", "null"),
+    ("/v1/propose", INTRUDER),
+    ("/v1/vote/0", "null"),
+    ("/v1/append/0", "null"),
+    ("/v1/snapshot/0", "null"),
     ("/hand-over", "\"m2\""),
     ("/objects", r#"{"subcluster":"default","wants":[],"haves":[]}"#),
     (
@@ -80,8 +80,7 @@ fn unlisted_member_is_rejected_immediately_and_after_restarts() {
     (0..2).for_each(|to| assert_is_rejected(&machines, 2, to));
 
     // The removed member is still admitted, so it may announce itself.
-    let (status, members) =
-        connect(&machines, 2, 0).unwrap().request("/v13/announce", "7").unwrap();
+    let (status, members) = connect(&machines, 2, 0).unwrap().request("/v1/announce", "7").unwrap();
     assert_eq!(status, 200, "{members}");
     let output = text(&machines.ecconfigd(0, &["members"]));
     assert!(output.contains("m2: admitted, but not listed"), "{output}");
@@ -161,7 +160,7 @@ fn administrator_can_revoke_an_admission() {
     assert_eq!(machines.curl(0, "/members/m0").method("DELETE").status, 409);
     assert_eq!(machines.curl(0, "/members/m1").method("DELETE").status, 200);
     let rejected =
-        connect(&machines, 1, 0).and_then(|mut client| client.request("/v13/announce", "7"));
+        connect(&machines, 1, 0).and_then(|mut client| client.request("/v1/announce", "7"));
     assert!(rejected.is_err(), "{rejected:?}");
     assert_eq!(machines.curl(0, "/members").send().json()["admitted"].as_array().unwrap().len(), 0);
     machines.list(&[0, 1]);
@@ -183,7 +182,7 @@ fn listed_member_can_be_removed_by_command() {
     machines.wait_for_members([0, 1]);
     (0..2).for_each(|to| assert_is_rejected(&machines, 2, to));
     let rejected =
-        connect(&machines, 2, 1).and_then(|mut client| client.request("/v13/announce", "7"));
+        connect(&machines, 2, 1).and_then(|mut client| client.request("/v1/announce", "7"));
     assert!(rejected.is_err(), "{rejected:?}");
     machines.join(2);
     machines.wait_for_members(0..3);

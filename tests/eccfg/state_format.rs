@@ -22,7 +22,7 @@ fn node_with_edits(server: &Server, format: u32) -> Machine {
 
 #[test]
 fn hint_resets_the_state_and_keeps_the_local_edits() {
-    for (format, expected) in [(1, "format 1,"), (99, "format 99,")] {
+    for (format, expected) in [(0, "format 0,"), (99, "format 99,")] {
         let server = Server::start();
         let machine = node_with_edits(&server, format);
         server.git().clone_of("default").push_file("a.conf", "# one\n\n\n\n# theirs\n");

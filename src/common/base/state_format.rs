@@ -16,9 +16,9 @@ use crate::layout::Layout;
 use crate::message::{Message, ToMessage};
 
 /// The oldest format that this version reads and writes.
-pub const OLDEST_FORMAT: u32 = 14;
+pub const OLDEST_FORMAT: u32 = 1;
 /// The newest format that this version reads and writes. Programs use [`newest_format`].
-pub const NEWEST_FORMAT: u32 = 14;
+pub const NEWEST_FORMAT: u32 = 1;
 
 /// An environment variable for tests. If it is set, the program acts as a later version with one more format, so that
 /// a single build can go through an upgrade.

@@ -58,20 +58,20 @@ mod tests {
         }
     }
 
-    /// A member that supports format 17, and a second one with this status.
+    /// A member that supports format 4, and a second one with this status.
     fn members(status: Option<SelfReportedStatus>) -> [FormatSupport; 2] {
         [
-            FormatSupport { name: "m0".into(), status: Some(supporting(17)) },
+            FormatSupport { name: "m0".into(), status: Some(supporting(4)) },
             FormatSupport { name: "m1".into(), status },
         ]
     }
 
     #[test]
     fn format_rises_to_the_newest_that_all_members_support() {
-        for (supported, expected) in [(14, None), (15, None), (16, Some(16)), (18, Some(17))] {
-            assert_eq!(next_format(15, &members(Some(supporting(supported)))), expected);
+        for (supported, expected) in [(1, None), (2, None), (3, Some(3)), (5, Some(4))] {
+            assert_eq!(next_format(2, &members(Some(supporting(supported)))), expected);
         }
-        assert_eq!(next_format(14, &[]), None);
+        assert_eq!(next_format(1, &[]), None);
     }
 
     #[test]
@@ -80,22 +80,22 @@ mod tests {
         let impairment = Some(Impairment::Stuck);
         for (status, reason) in [
             (None, "m1 is unreachable"),
-            (Some(SelfReportedStatus { impairment, ..supporting(15) }), "m1 is unhealthy"),
-            (Some(SelfReportedStatus { witness: true, ..supporting(14) }), outdated),
-            (Some(SelfReportedStatus { read_replica: true, ..supporting(14) }), outdated),
+            (Some(SelfReportedStatus { impairment, ..supporting(2) }), "m1 is unhealthy"),
+            (Some(SelfReportedStatus { witness: true, ..supporting(1) }), outdated),
+            (Some(SelfReportedStatus { read_replica: true, ..supporting(1) }), outdated),
         ] {
             let members = members(status);
-            assert_eq!(next_format(14, &members), None, "{reason}");
-            let text = format_rejection(15, &members).to_string();
+            assert_eq!(next_format(1, &members), None, "{reason}");
+            let text = format_rejection(2, &members).to_string();
             assert!(text.contains(reason) && !text.contains("m0"), "{text}");
         }
     }
 
     #[test]
     fn neither_a_late_entry_nor_a_new_log_lowers_the_format() {
-        let raised = apply_command(&State::default(), 1, &Command::RaiseFormat { format: 15 }).0;
-        let (state, _, effects) = apply_command(&raised, 2, &Command::RaiseFormat { format: 14 });
-        assert_eq!(effects, [Effect::RecordFormat(15)]);
-        assert_eq!(state.for_new_log().format(), 15);
+        let raised = apply_command(&State::default(), 1, &Command::RaiseFormat { format: 2 }).0;
+        let (state, _, effects) = apply_command(&raised, 2, &Command::RaiseFormat { format: 1 });
+        assert_eq!(effects, [Effect::RecordFormat(2)]);
+        assert_eq!(state.for_new_log().format(), 2);
     }
 }

@@ -375,7 +375,7 @@ mod tests {
         let own = version.map(|version| SelfReportedStatus {
             time: 0,
             version: version.into(),
-            newest_format: 14,
+            newest_format: 1,
             log: 41,
             applied: 41,
             witness: false,
@@ -419,9 +419,9 @@ mod tests {
             "m3: to revoke its admission, run `ecconfigd members remove m3`",
             "m0: ecconfigd 1.1.0",
             "m2: ecconfigd 1.0.0",
-            "The cluster format is 14.",
+            "The cluster format is 1.",
         ];
-        assert_eq!(MemberList { members, admitted, format: 14 }.to_string(), expected.join("\n"));
+        assert_eq!(MemberList { members, admitted, format: 1 }.to_string(), expected.join("\n"));
     }
 
     #[test]
@@ -449,11 +449,11 @@ mod tests {
     #[test]
     fn table_names_the_members_to_upgrade() {
         for (format, advice) in [
-            (14, "m1: needs an upgrade for format 15"),
-            (15, "m1: too old to receive changes; upgrade ecconfigd there"),
+            (1, "m1: needs an upgrade for format 2"),
+            (2, "m1: too old to receive changes; upgrade ecconfigd there"),
         ] {
             let mut upgraded = member("m0", MemberRole::Leader, Some("1.1.0"));
-            upgraded.own.as_mut().unwrap().newest_format = 15;
+            upgraded.own.as_mut().unwrap().newest_format = 2;
             let members = vec![upgraded, member("m1", MemberRole::Follower, Some("1.0.0"))];
             let table = MemberList { members, admitted: Vec::new(), format }.to_string();
             let expected = format!("The cluster format is {format}.\n{advice}");

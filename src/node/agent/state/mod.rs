@@ -29,7 +29,7 @@ use crate::run::live::ScannedDirectory;
 
 const FILE: &str = "state.json";
 /// The format of this file, and of everything else that eccfg stores for a node's working copy.
-const FORMAT: u32 = 5;
+const FORMAT: u32 = 1;
 
 /// The record that this process could not write. It stands in for the file, so that reports stay current.
 static UNSAVED: Mutex<Option<UnsavedState>> = Mutex::new(None);

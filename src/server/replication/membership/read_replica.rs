@@ -77,8 +77,8 @@ mod tests {
 
     #[test]
     fn older_member_votes_only_until_the_format_is_raised() {
-        let status = SelfReportedStatus { newest_format: 14, ..SelfReportedStatus::default() };
-        assert!(!must_not_vote(&status, 14));
-        assert!(must_not_vote(&status, 15));
+        let status = SelfReportedStatus { newest_format: 1, ..SelfReportedStatus::default() };
+        assert!(!must_not_vote(&status, 1));
+        assert!(must_not_vote(&status, 2));
     }
 }

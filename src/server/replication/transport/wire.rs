@@ -19,17 +19,17 @@ use crate::raft::{LogId, SnapshotMeta, Types, Vote};
 use crate::state_machine::state::SnapshotManifest;
 
 /// Log entries and heartbeats. The target's log ID is appended to this path and the next four.
-pub const APPEND: &str = "/v13/append";
+pub const APPEND: &str = "/v1/append";
 /// Whether the member would vote for the sender. It changes nothing.
-pub const PRE_VOTE: &str = "/v13/pre-vote";
+pub const PRE_VOTE: &str = "/v1/pre-vote";
 /// A request for a vote in an election.
-pub const VOTE: &str = "/v13/vote";
+pub const VOTE: &str = "/v1/vote";
 /// The leader names its successor, which starts an election.
-pub const SUCCESSOR: &str = "/v13/successor";
+pub const SUCCESSOR: &str = "/v1/successor";
 /// A snapshot for a member that is too far behind.
-pub const SNAPSHOT: &str = "/v13/snapshot";
+pub const SNAPSHOT: &str = "/v1/snapshot";
 /// A change for the leader, as [`Propose`].
-pub const PROPOSE: &str = "/v13/propose";
+pub const PROPOSE: &str = "/v1/propose";
 /// The index that must be applied for a linearizable read.
 pub const READ: &str = "/read";
 /// Makes the member apply every committed entry before it responds.
@@ -41,11 +41,11 @@ pub const LOG_POSITION: &str = "/promise";
 /// Compares a subcluster's repository with the log, and repairs it.
 pub const COMPARE: &str = "/compare";
 /// A change to a subcluster that is pinned to the responding member, as [`Propose`].
-pub const FORWARD: &str = "/v13/forward";
+pub const FORWARD: &str = "/v1/forward";
 /// Makes the leader transfer leadership to the named member.
 pub const TRANSFER_LEADERSHIP: &str = "/hand-over";
 /// An admitted server announces its log ID, in decimal. The response lists the members.
-pub const ANNOUNCE: &str = "/v13/announce";
+pub const ANNOUNCE: &str = "/v1/announce";
 /// The query of an [`ANNOUNCE`] request whose log is not empty.
 pub const HAS_ENTRIES: &str = "has-entries";
 /// A request from a subcommand on the same host.

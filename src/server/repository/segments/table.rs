@@ -9,7 +9,7 @@ use sha1::{Digest, Sha1};
 pub(super) const FOOTER_LEN: usize = 8 + 8 + 5 * 4 + HASH;
 const HASH: usize = 20;
 /// The last byte is the version of the format.
-const MAGIC: &[u8; 8] = b"ECSEGM\0\x02";
+const MAGIC: &[u8; 8] = b"ECSEGM\0\x01";
 
 /// The contents of a segment: all objects that are reachable from `tips` but not from `bases`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -100,7 +100,7 @@ fn entry_and_snapshot_with_a_later_format_are_unreadable() {
 #[test]
 fn paths_begin_with_the_format_that_introduced_them() {
     for path in [APPEND, PRE_VOTE, VOTE, SUCCESSOR, SNAPSHOT, PROPOSE, FORWARD, ANNOUNCE] {
-        assert!(path.starts_with("/v13/"), "{path}");
+        assert!(path.starts_with("/v1/"), "{path}");
     }
 }
 
