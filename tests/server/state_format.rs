@@ -57,9 +57,9 @@ fn no_command_changes_a_state_directory_in_another_format() {
     assert_eq!(fs::read_to_string(&file).unwrap(), format!("{NEWEST_FORMAT}\n"));
     for (content, expected) in [
         (Some((NEWEST_FORMAT + 1).to_string()), "newer ecconfigd"),
-        (Some((OLDEST_FORMAT - 1).to_string()), "are plain git"),
+        (Some((OLDEST_FORMAT - 1).to_string()), "older format"),
         (Some(String::new()), "cannot read the format number"),
-        (None, "are plain git"),
+        (None, "cannot read the format number"),
     ] {
         match content {
             Some(content) => fs::write(&file, content).unwrap(),
@@ -86,7 +86,7 @@ fn no_command_changes_a_state_directory_in_another_format() {
 fn other_programs_do_not_write_to_an_older_state_directory() {
     let leader = Server::start();
     let server = stopped_server();
-    fs::remove_file(server.state("format")).unwrap();
+    fs::write(server.state("format"), (OLDEST_FORMAT - 1).to_string()).unwrap();
     let before = contents(&server.state(""));
 
     let mut renew = Command::new(env!("CARGO_BIN_EXE_create_ssl_cert"));
@@ -103,7 +103,7 @@ fn other_programs_do_not_write_to_an_older_state_directory() {
 }
 
 #[test]
-fn hint_for_an_older_state_directory_starts_a_server_with_its_repositories() {
+fn hint_repairs_a_lost_format_number() {
     let server = stopped_server();
     fs::remove_file(server.state("format")).unwrap();
     let printed = rejection(&server, RECOVER, &server.state(""));
@@ -111,7 +111,6 @@ fn hint_for_an_older_state_directory_starts_a_server_with_its_repositories() {
     succeeds(Command::new("sh").args(["-c", hint]).output().unwrap());
     let server = server.start_again(Options::default());
     assert_eq!(server.revision("default"), 2);
-    assert!(server.root.join("var/ecconfigd.old/cluster/log").exists());
 }
 
 #[test]

@@ -46,7 +46,7 @@ const MAX_LENGTH: u64 = 32;
 #[expect(missing_docs, reason = "the message describes each variant and its fields")]
 #[error("{}", self.to_message())]
 pub enum StateFormatError {
-    Older { state: PathBuf },
+    Older { state: PathBuf, format: u32 },
     Newer { state: PathBuf, format: u32 },
     Unreadable { file: PathBuf, source: io::Error },
 }
@@ -54,19 +54,12 @@ pub enum StateFormatError {
 impl ToMessage for StateFormatError {
     fn to_message(&self) -> Message {
         match self {
-            Self::Older { state } => {
-                let state = state.display();
-                Message::new(format!(
-                    "{state} is in an older format, which this version cannot read"
-                ))
-                .note("nothing was changed")
-                .note(format!("its repositories in {state}/repo are plain git"))
-                .hint(format!(
-                    "to start a new server with only those repositories, run `mkdir -m 700 \
-                     {state}.old && find {state} -mindepth 1 -maxdepth 1 ! -name lost+found -exec \
-                     mv -t {state}.old {{}} + && cp -a {state}.old/repo {state}`"
-                ))
-            }
+            Self::Older { state, format } => Message::new(format!(
+                "{} is in an older format ({format}), which this version cannot read",
+                state.display()
+            ))
+            .note("nothing was changed")
+            .hint("install and start each version in between"),
             Self::Newer { state, format } => Message::new(format!(
                 "{} was written by a newer ecconfigd (format {format})",
                 state.display()
@@ -95,20 +88,17 @@ pub fn newest_format() -> u32 {
 /// Checks that the state directory has a supported format, or that no server has used it yet. Writes nothing.
 ///
 /// # Errors
-/// If it has another format, or the format file is unreadable.
+/// If it has another format, or the format file is missing or unreadable.
 pub fn check(layout: &Layout) -> Result<(), StateFormatError> {
     let state = layout.state();
     let file = layout.state_format();
-    if !file.exists() {
-        let is_used = SERVER_FILES.iter().any(|name| state.join(name).exists());
-        // A server that is starting for the first time may have written both since the first look.
-        if is_used && !file.exists() {
-            return Err(StateFormatError::Older { state });
-        }
+    // In this order, because a server that is starting for the first time writes the number before those files.
+    let is_used = SERVER_FILES.iter().any(|name| state.join(name).exists());
+    if !is_used && !file.exists() {
         return Ok(());
     }
     match read(layout) {
-        Ok(format) if format < OLDEST_FORMAT => Err(StateFormatError::Older { state }),
+        Ok(format) if format < OLDEST_FORMAT => Err(StateFormatError::Older { state, format }),
         Ok(format) if format > newest_format() => Err(StateFormatError::Newer { state, format }),
         Ok(_) => Ok(()),
         Err(source) => Err(StateFormatError::Unreadable { file, source }),
