@@ -14,7 +14,7 @@ use ecconfigd_base::secret_path;
 use ecconfigd_base::service_files::{APPEND, SHARED, is_within, sources};
 use ecconfigd_momentum::assumptions::CONSOLE_PROGRAM;
 use ecconfigd_services::{ManagedService, ServiceFiles, Step, host_sources, read_sources};
-use ecconfigd_worktree::{FileStatus, Snapshots, WorkingCopy, WorkingCopyLock};
+use ecconfigd_worktree::{FileStatus, Snapshots, TreeId, WorkingCopy, WorkingCopyLock};
 use nix::unistd::geteuid;
 
 use crate::Error;
@@ -117,26 +117,26 @@ fn description(session: &Session, name: &str) -> Result<PathBuf, Error> {
 
 pub fn run(session: &Session, adoption: Adoption, result: &mut FilesResult) -> Result<(), Error> {
     let Adoption { new_names, found, enable } = adoption;
-    let (lock, mut working_copy) = session.lock_working_copy()?;
-    // First, because these need a server and a password.
+    // These wait for a server or a person, so they come before the lock. The node needs it to revert a change.
     if !found.0.is_empty() {
-        ensure_first_node(session, &working_copy, &found)?;
+        ensure_first_node(session, &session.working_copy()?, &found)?;
     }
     let mut recipient = None;
     if found.0.values().any(|source| source.is_secret) {
+        let working_copy = session.working_copy()?;
         let checkout = working_copy.own_checkout();
         let mut remote = session.connect(&working_copy, checkout, LoginAs::Caller)?;
         recipient =
             Some(current_recipient(&mut remote, &checkout.subcluster, &mut result.changed)?);
     }
+    confirm_missing_additions(session, &session.working_copy()?, &new_names)?;
 
-    confirm_missing_additions(session, &working_copy, &new_names)?;
-
+    let (lock, mut working_copy) = session.lock_working_copy()?;
     // With no files for a service, the helper gives the host its own. So such a tree is what the node is running.
     let mut snapshot = None;
     if !new_names.is_empty() {
         remove_files(session, &mut working_copy, &lock, &new_names)?;
-        snapshot = Snapshots::of(&mut working_copy, &lock)?.take()?;
+        snapshot = Some(first_snapshot(&mut working_copy, &lock)?);
     }
     result.changed.mark();
     enable
@@ -248,6 +248,18 @@ fn remove_files(
         ));
     }
     Ok(working_copy.check_out_without(lock, is_used)?)
+}
+
+/// Without this snapshot, the node could not revert the first change to the services.
+fn first_snapshot(working_copy: &mut WorkingCopy, lock: &WorkingCopyLock) -> Result<TreeId, Error> {
+    Snapshots::of(working_copy, lock)?.take()?.ok_or_else(|| {
+        let tree = working_copy.paths.tree.display();
+        Error::refused(
+            Message::new(format!("cannot take a snapshot while a file in {tree} is being edited"))
+                .note("no service was adopted"),
+            ["when the edit is finished, run `eccfg pull`, and then adopt the service again"],
+        )
+    })
 }
 
 fn outcome(new_names: &[String], found: &ServiceFiles) -> Message {
