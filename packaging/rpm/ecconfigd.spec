@@ -23,6 +23,8 @@ Requires: chkconfig
 Requires(post): systemd
 Requires: systemd
 Requires: util-linux
+# Only for the demo. rpm 4.11 has no weak dependencies, and ignores this tag in a built package.
+Suggests: python3
 
 %description
 ecconfigd stores each subcluster's configuration in a git repository and

@@ -48,6 +48,9 @@ lrwxrwxrwx /usr/bin/ecconfigd
 -rw-r--r-- /usr/share/bash-completion/completions/eccfg
 -rw-r--r-- /usr/share/bash-completion/completions/ecconfigd
 -rw-r--r-- /usr/share/bash-completion/completions/ecconfigd_ctl
+-rw-r--r-- /usr/share/ecconfigd/demo/demo.py
+-rwxr-xr-x /usr/share/ecconfigd/demo/run
+-rw-r--r-- /usr/share/ecconfigd/demo/simulated-momentum
 -rw-r--r-- /usr/share/ecconfigd/etc/cron.d/msys-ecelerity
 -rw-r--r-- /usr/share/ecconfigd/etc/init.d/ecconfigd
 -rwxr-xr-x /usr/share/ecconfigd/examples/ci/eccfg-ci
@@ -148,6 +151,9 @@ features="CompressedFileNames FileDigests PayloadFilesHavePrefix"
 check_equal "$features" \
     "$(query_rpm --requires | sed -n 's/^rpmlib(\(.*\)).*/\1/p' | sort | xargs)" \
     "the .rpm needs only features that rpm 4.11 has"
+check_equal python3 "$(query_rpm --suggests)" "the .rpm suggests Python for the demo"
+check_equal "" "$(query_rpm --requires --recommends | sed -n /python/p)" "the .rpm does not need it"
+check_equal Suggests "$(dpkg-deb --field "$(package)" | sed -n 's/: .*python3.*//p')" "the .deb only suggests it"
 check_equal "gzip 8" "$(query_rpm --queryformat '%{PAYLOADCOMPRESSOR} %{FILEDIGESTALGO}')" \
     "the .rpm uses a gzip payload and SHA-256 file digests"
 digests() {

@@ -2,12 +2,28 @@
 # Installs the package on a running host.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 . lib/package.sh
+. lib/original.sh
+. lib/layer.sh
 
 owner_and_mode() { # PATH
     in_host stat --format '%U:%G %a' "$1"
 }
 enabled() { # UNIT
     in_host systemctl is-enabled "$1" || true
+}
+
+demo=(runuser -u nobody -- /usr/share/ecconfigd/demo/run)
+# Interrupts the demo when its story is over.
+play_demo() {
+    local line
+    while read -r line; do
+        echo "$line"
+        [[ $line != "Press Ctrl-C"* ]] || in_host pkill --signal INT --euid nobody --full demo.py
+    done < <(in_host "${demo[@]}" 2>&1)
+}
+check_demo() { # SITUATION
+    check_output '^Your turn' "the demo runs without root $1" play_demo
+    check_equal "" "$(in_host pgrep --list-full --euid nobody || true; in_host find /tmp -user nobody)" "it leaves nothing behind"
 }
 
 host_create "$(bare_layer)"
@@ -21,6 +37,7 @@ check_equal "disabled disabled disabled disabled disabled disabled" \
         enabled "$unit"
     done | paste -sd ' ')" "nothing is enabled"
 check_code 7 "the port is closed" responds
+check_output 'needs Python 3.6 or later, but found no python3' "the demo says what it lacks" in_host "${demo[@]}"
 check "the vendor's installer can write its password file" in_host runuser -u ecuser -- test -w /var/ecconfigd/repo
 check "an upgrade succeeds" dpkg_install "$(package_of_version 50.0)"
 host_reboot
@@ -39,6 +56,19 @@ check_equal "" "$(journal -p warning | sed "/creating a new site/d")" "no warnin
 host_reboot
 check "the socket listens after the next boot" is_active ecconfigd.socket
 check "the server responds after the next boot" live
+host_remove
+
+host_create "$(layer_with python true python3)"
+host_boot
+check "dpkg installs it on a host with Python" dpkg_install "$(package)"
+check_demo "on a bare host"
+host_remove
+
+host_create "$(layer_with python true python3)"
+host_boot
+original_create
+check "dpkg installs it alongside the original" dpkg_install "$(package)"
+check_demo "alongside the original"
 host_remove
 
 # Package scripts only start services if sysvinit reports a runlevel.
