@@ -1,4 +1,4 @@
-"""The demo tells the truth, matches the README, and leaves nothing behind."""
+"""The demo tells the truth, matches docs/console.md, and leaves nothing behind."""
 
 import os
 import re
@@ -31,7 +31,8 @@ class Story(TestCase):
 
     def test_the_story_happens_as_narrated_and_ctrl_c_cleans_up(self):
         demo = Demo(self.addCleanup)
-        self.assertIn(re.search("```console\n(.*?)```", (PROJECT / "README.md").read_text(), re.S)[1], demo.output)
+        page = (PROJECT / "docs/console.md").read_text()
+        self.assertIn(re.search("```console\n(.*?)```", page, re.S)[1], demo.output)
         nodes = {row["node"]: row for row in demo.get("/nodes")}
         self.assertEqual(len(nodes), 12)
         self.assertEqual([nodes[name]["state"] for name in ("mta01", "mta04")], ["failed", "drift"])

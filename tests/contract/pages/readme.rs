@@ -1,8 +1,7 @@
 //! The README's tour and the tutorial, typed into an interactive bash exactly as printed, except for the port.
 //!
 //! Every command in a `sh` block must succeed, unless it ends with `# fails`. Every line of a `text` block must
-//! be in the output of the `sh` block before it, in that order. The part of the tour that uses `examples/demo`
-//! is checked by `tests/on-call/test_demo.py`.
+//! be in the output of the `sh` block before it, in that order.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -20,21 +19,24 @@ const TUTORIAL: &str = include_str!("../../../docs/tutorial.md");
 #[test]
 fn the_tour_works_as_printed() {
     let screen = run_page(README);
-    assert!(screen.contains("remote: Committed revision 2."), "{screen}");
-    assert!(screen.contains("U    default/ecelerity.conf"), "{screen}");
-    assert!(!screen.contains("Committed revision 3."), "{screen}");
+    assert!(
+        screen.contains("Rollout of revision 2 with global revision 2 is complete"),
+        "{screen}"
+    );
+    assert!(screen.contains("OK: default at revision 4"), "{screen}");
 }
 
 #[test]
 fn the_tutorial_works_as_printed() {
     let screen = run_page(TUTORIAL);
-    assert!(screen.contains(r#""name":"ecelerity.conf","kind":"file""#), "{screen}");
-    assert!(screen.contains("Waiting for:  mta1 to load"), "{screen}");
+    assert!(screen.contains("Wave 1 (mta1): mta1"), "{screen}");
+    assert!(screen.contains("mta2  default     3 of 4"), "{screen}");
+    assert!(screen.contains("The token was revoked"), "{screen}");
 }
 
 #[test]
 fn the_readme_is_short() {
-    assert!(README.lines().count() <= 150);
+    assert!(README.lines().count() <= 120);
 }
 
 /// Starts the page's server, types the page's commands, and returns all of their output.
@@ -42,6 +44,7 @@ fn run_page(page: &str) -> String {
     let dir = tempfile::Builder::new().prefix("with space").tempdir().unwrap();
     let (_server, port) = start_server(page, dir.path());
     let mut terminal = Terminal::open(dir.path());
+    terminal.replies = vec![("(y/n) ".into(), "y".into())];
     // Like the real one, this cargo provides eccfg only if the page builds it.
     let eccfg = env!("CARGO_BIN_EXE_eccfg");
     terminal.run(&format!(
