@@ -50,8 +50,10 @@ const WITHOUT_JSON: [&str; 4] = ["cat", "helper", "secret show", "watch"];
 
 /// Manage the configuration of a mail cluster, from a node or from your own machine.
 ///
-/// On your own machine, start with `eccfg login HOST` and `eccfg checkout SUBCLUSTER`. Outside such a checkout, eccfg
-/// acts on the node's working copy in /opt/msys/ecelerity/etc/conf, regardless of the current directory.
+/// A node is a machine with a mail server. A subcluster is a repository and the nodes that use it.
+///
+/// On your own machine, run `eccfg login HOST` and `eccfg checkout SUBCLUSTER`, and work in that directory. In any
+/// other directory, eccfg acts on the node's working copy, /opt/msys/ecelerity/etc/conf.
 #[derive(Debug, Parser)]
 #[command(name = "eccfg", version = ecconfigd_base::version::full(), args_override_self = true)]
 #[command(after_help = format!("{}\n\n{}", examples(&[
@@ -117,7 +119,7 @@ pub struct GlobalOptions {
 
 #[derive(Debug, Subcommand)]
 pub enum EccfgCommand {
-    /// Log in to a server, to work without being a node.
+    /// Log in to a server from your own machine.
     ///
     /// Verifies the server, asks for your password once, and stores a token for this machine in ~/.config/eccfg.
     /// Logging in again replaces the token. In CI, set ECCFG_SERVER, ECCFG_TOKEN and ECCFG_FINGERPRINT instead.
@@ -174,7 +176,7 @@ pub enum EccfgCommand {
     /// global/msgc_server.conf (or mbus.conf).
     #[command(after_help = examples(&["eccfg join --username admin scmgr"]))]
     Join(JoinOptions),
-    /// Update the working copy to the latest revision.
+    /// Update the working copy from the server.
     ///
     /// Local changes are merged. If they conflict, nothing is changed unless you pass --mine, --theirs or --manual.
     /// The mail server is reloaded if any file changed.
@@ -220,7 +222,7 @@ pub enum EccfgCommand {
         /// One of check, reload, restart, test, listeners and metrics.
         action: String,
     },
-    /// Show the status of the nodes, or hold or remove one.
+    /// Show each node's revision and state, or manage nodes.
     ///
     /// With the name of a node, shows its details. Exits with status 1 if any node is behind or has not confirmed
     /// its revision.
@@ -251,7 +253,7 @@ pub enum EccfgCommand {
     /// To configure waves or maintenance windows, see `eccfg help settings`.
     #[command(after_help = examples(&["eccfg rollout", "eccfg rollout pause --subcluster west"]))]
     Rollout(RolloutOptions),
-    /// Commit local changes and deploy them to the other nodes.
+    /// Commit local changes and deploy them to the nodes.
     ///
     /// The changes are validated first. On a terminal, a risk or a private key in clear text needs confirmation. This node loads them like any other node.
     #[command(after_help = examples(&[
@@ -262,7 +264,7 @@ pub enum EccfgCommand {
         "eccfg commit --now -m 'Close the open relay'",
     ]))]
     Commit(CommitOptions),
-    /// List the changes that are waiting, or show one.
+    /// List the changes that have not reached all nodes, or show one.
     ///
     /// A change waits for approvals, for its scheduled time, or for a stop, a pause, a freeze or a maintenance window.
     /// The list also has the changes that are rolling out, and the blocked, rejected and cancelled ones with the
@@ -441,7 +443,7 @@ pub enum EccfgCommand {
         /// File to print.
         file: PathBuf,
     },
-    /// Undo a change, whatever its state.
+    /// Undo a commit, or cancel a proposal or a scheduled change.
     ///
     /// Shows the effect first, and asks for confirmation. A proposal or a scheduled change is cancelled. Any other is
     /// undone by a new revision, in the subcluster and in global, and the later changes stay. That ends its stop or its
@@ -465,7 +467,7 @@ pub enum EccfgCommand {
     /// maintenance windows, unless it returns to a change that was stopped.
     #[command(after_help = examples(&["eccfg rollback 46", "eccfg rollback 'tuesday 14:00'", "eccfg rollback --global --yes 12"]))]
     Rollback(RollbackOptions),
-    /// Hold back new changes from all nodes.
+    /// Keep new changes from rolling out until you unfreeze.
     ///
     /// Commits the setting `freeze`, for all subclusters or for that of --subcluster. Commits are still accepted, and
     /// wait. Urgent changes still go out, and a rollout that has started continues. To stop that, use
