@@ -119,7 +119,7 @@ pub(crate) enum HostCommand {
     /// Test webhook and mail notifications.
     #[command(subcommand, after_help = examples(&["ecconfigd notify test chat"]))]
     Notify(NotifyCommand),
-    /// Continue from this server's disk after a permanent loss.
+    /// Continue standalone after losing members or data for good.
     ///
     /// Use it if half of the members or more, the log or a repository cannot be brought back. The server becomes
     /// standalone, with the repositories that it has. Without --force-new-cluster, this only shows what would be lost.

@@ -49,7 +49,7 @@ pub(crate) struct Args {
     #[arg(long, global = true, help_heading = COMMON_OPTIONS)]
     debug: bool,
 
-    /// Keep all files below DIR, which needs no privileges.
+    /// Keep all files below DIR, so that the server needs no privileges.
     #[arg(long, global = true, help_heading = COMMON_OPTIONS, value_name = "DIR",
           value_parser = PathBufValueParser::new().try_map(std::path::absolute))]
     pub(crate) root: Option<PathBuf>,
@@ -58,12 +58,13 @@ pub(crate) struct Args {
     #[arg(long, global = true, help_heading = COMMON_OPTIONS, value_name = "ADDR")]
     pub(crate) listen: Option<SocketAddr>,
 
-    /// Run as a witness, which stores all data and votes but serves no clients. A witness lets a cluster with two other
-    /// members survive the failure of either.
+    /// Run as a witness, which stores all data and counts toward the quorum but serves no clients. Add one to a
+    /// cluster of two servers, so that either can fail.
     #[arg(long)]
     pub(crate) witness: bool,
 
-    /// Run as a read replica, which stores all data and serves clients but never votes. Use it for a remote site.
+    /// Run as a read replica, which stores all data and serves clients but does not count toward the quorum. Use it for
+    /// a remote site.
     #[arg(long, conflicts_with = "witness")]
     pub(crate) read_replica: bool,
 

@@ -9,7 +9,7 @@ use crate::cli::time::parse_timeout;
 
 #[derive(Debug, Args)]
 pub struct CommitOptions {
-    /// Add all untracked files without prompting. As in git, -am adds none.
+    /// Add all untracked files without prompting. The combined form -am does not add them, as in git.
     #[arg(short, long)]
     pub add_all: bool,
     /// Delete all missing files without prompting.
@@ -18,8 +18,8 @@ pub struct CommitOptions {
     /// Create a proposal for another administrator to approve, even if no approval is required.
     #[arg(long, conflicts_with = "at")]
     pub propose: bool,
-    /// With --at, build on this scheduled change: after it, give the changed and the named files the content that they
-    /// have in the working copy. To undo it at a later time, name its files.
+    /// With --at, follow the scheduled change ID. Edited and named files are scheduled as they are in the working copy,
+    /// so naming that change's files undoes it.
     #[arg(long, value_name = "ID", requires = "at")]
     pub after: Option<String>,
     #[command(flatten)]
@@ -35,10 +35,10 @@ pub struct SubmitOptions {
     /// Commit message [default: a summary of the change].
     #[arg(short, long, value_name = "TEXT", allow_hyphen_values = true)]
     pub message: Option<String>,
-    /// Do not prompt for confirmation, not even of risks.
+    /// Do not prompt for confirmation, even for a risky change.
     #[arg(short, long)]
     pub yes: bool,
-    /// Show what would change, what it would wait for and what else would go out, without changing anything.
+    /// Only show the change, what would delay it, and which earlier changes would roll out with it.
     #[arg(short = 'n', long, conflicts_with = "wait")]
     pub dry_run: bool,
     /// Schedule the change for this time instead of deploying it now: 02:00 (the next one, in your time zone),
@@ -56,11 +56,11 @@ pub struct DeployOptions {
     /// Accept the change even if it fails validation. The reason is recorded.
     #[arg(long, value_name = "REASON", value_parser = reason)]
     pub force_invalid: Option<String>,
-    /// Mark the change as urgent: skip the waves, a freeze and the maintenance windows. It still waits for earlier
-    /// changes. The override is recorded.
+    /// Mark the change as urgent: skip the waves, a freeze and the maintenance windows. It cannot overtake an
+    /// earlier change. Use of --now is recorded.
     #[arg(long)]
     pub now: bool,
-    /// End the stop, and roll out the stopped changes together with this one.
+    /// If a rollout has stopped, retry its changes together with this one.
     #[arg(long)]
     pub retry: bool,
 }

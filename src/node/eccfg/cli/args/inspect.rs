@@ -28,7 +28,7 @@ pub struct DiffOptions {
     /// Show only the name and status of each changed file.
     #[arg(long, aliases = ["name-only", "summarize"], conflicts_with = "stat")]
     pub name_status: bool,
-    /// Show which effective values change, for which scopes and nodes, instead of the changed lines.
+    /// Show the option values that change, and where they apply, instead of the changed lines.
     #[arg(long, conflicts_with_all = ["stat", "name_status"])]
     pub effective: bool,
     /// With --effective, show only what changes on this node.
@@ -40,7 +40,8 @@ pub struct DiffOptions {
     // Accepted for git users and ignored: eccfg has no staging area.
     #[arg(long, alias = "cached", hide = true)]
     pub staged: bool,
-    /// Files and directories to compare [default: all]. Two revisions or subclusters can come first: diff 3 5 FILE.
+    /// Files and directories to compare [default: all]. To compare two revisions or subclusters, name them first:
+    /// diff 3 5 FILE.
     #[arg(value_name = "FILE")]
     pub files: Vec<PathBuf>,
 }
@@ -60,7 +61,8 @@ pub struct CheckOptions {
 
 #[derive(Clone, Debug, Args)]
 pub struct InspectionOptions {
-    /// Node to evaluate, with the release that it has loaded unless you have edits [default: this node; in a git clone, all nodes].
+    /// Node to evaluate. Uses the files that it runs, or yours if you have edits [default: this node; in a git clone,
+    /// all nodes].
     #[arg(long, value_name = "NODE")]
     pub node: Option<String>,
     /// Revision to evaluate, or a time such as 'tuesday 14:00' [default: the working copy].

@@ -108,7 +108,7 @@ pub struct GlobalOptions {
     #[arg(long = "server", global = true, value_name = "HOST[:PORT]")]
     pub server_url: Option<String>,
 
-    /// Subcluster to act on [default: the working copy's, or all for a command that covers several].
+    /// Subcluster to act on [default: the working copy's, or all for commands such as grep and freeze].
     #[arg(long, global = true, value_name = "NAME")]
     pub subcluster: Option<String>,
 
@@ -176,7 +176,7 @@ pub enum EccfgCommand {
     /// global/msgc_server.conf (or mbus.conf).
     #[command(after_help = examples(&["eccfg join --username admin scmgr"]))]
     Join(JoinOptions),
-    /// Update the working copy from the server.
+    /// Update a checkout or a node's files from the server.
     ///
     /// Local changes are merged. If they conflict, nothing is changed unless you pass --mine, --theirs or --manual.
     /// The mail server is reloaded if any file changed.
@@ -596,10 +596,11 @@ impl EccfgCommand {
 
 #[derive(Debug, Args)]
 pub struct PullOptions {
-    /// Run unattended: log in as the node or the service account, and obey `autoupdate` in cluster.boot.
+    /// Run unattended, as the timer does: use the node's key or the service account, and obey the `autoupdate` setting
+    /// in cluster.boot.
     #[arg(long)]
     pub auto: bool,
-    /// Accept an older revision if no server has the one that this node has.
+    /// Accept an older revision if the servers have lost this node's revision.
     #[arg(long)]
     pub allow_older: bool,
     /// Retry a revision that failed on this node.

@@ -43,7 +43,7 @@ pub enum NodesCommand {
         /// Name of the node.
         node: String,
     },
-    /// Keep a node from loading anything.
+    /// Keep a node on its current files until you unhold it.
     #[command(after_help = examples(&["eccfg nodes hold mta1", "eccfg nodes hold mta1 -m maintenance --expires 2h"]))]
     Hold {
         /// Why, for the list of nodes and the audit log.

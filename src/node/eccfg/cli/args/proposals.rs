@@ -42,7 +42,7 @@ pub struct ApproveOptions {
     /// Approve only if the proposal is still at this commit.
     #[arg(long, value_name = "ID")]
     pub commit: Option<String>,
-    /// Approve only if the changes still have this digest, which `eccfg changes NAME` prints.
+    /// Approve only if the changes are those that you reviewed. `eccfg changes NAME` prints their digest.
     #[arg(long, value_name = "DIGEST")]
     pub digest: Option<String>,
     /// Show the proposal and what else would go out, without approving it.

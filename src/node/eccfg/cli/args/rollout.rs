@@ -53,7 +53,7 @@ pub enum RolloutCommand {
     /// A stopped rollout has to be retried first.
     #[command(after_help = examples(&["eccfg rollout promote", "eccfg rollout promote 47"]))]
     Promote(RolloutTarget),
-    /// End a stop, and roll out again from the first wave.
+    /// Restart a stopped rollout from the first wave.
     ///
     /// That includes the stopped change and all commits since, which are listed. Without a stop, it has the nodes
     /// try again what has failed on them.
