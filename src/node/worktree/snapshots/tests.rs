@@ -222,6 +222,29 @@ fn id_depends_only_on_what_a_mail_server_reads() {
 }
 
 #[test]
+fn committed_files_differ_only_in_what_a_mail_server_reads() {
+    let (node, _directory) = Node::new(ONE);
+    let id_with = |changes: Files| {
+        let files = Vec::from_iter(ONE.iter().chain(changes).copied());
+        let commits = [node.commit(0, &files), node.commit(1, &files)];
+        committed_files_id(&node.working_copy, &commits).unwrap()
+    };
+    let table = [
+        (("d/key.age", "<one> with another key"), true),
+        (("global/ecconfigd.conf", "freeze"), true),
+        (("d/key.age", "<two>"), false),
+        (("d/a", "2"), false),
+        (("e/new", "1"), false),
+        (("ecconfigd.conf", "1"), false),
+        (("global/g", "2"), false),
+        (("global/d/ecconfigd.conf", "1"), false),
+    ];
+    for (change, is_same) in table {
+        assert_eq!(id_with(&[change]) == id_with(&[]), is_same, "{change:?}");
+    }
+}
+
+#[test]
 fn edit_in_place_does_not_reach_a_snapshot_and_is_kept_by_a_revert() {
     let (mut node, _directory) = Node::new(ONE);
     let before = node.state();
