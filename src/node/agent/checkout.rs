@@ -47,7 +47,8 @@ pub fn update_checkout(
     ensure_updatable(update, working_copy)?;
     fetch_release(update, remote, working_copy, release.id(), allowed)?;
     let check = TreeCheck::of(context, working_copy)?;
-    let updated = match check_out(update, working_copy, lock, release.id(), check.as_ref())? {
+    let updated = match check_out(update, working_copy, lock, release.id(), check.as_ref(), false)?
+    {
         Ok(updated) => updated,
         Err(cause) => {
             let incoming = IncomingRevisions::between(working_copy, before, release.id());
@@ -126,6 +127,7 @@ pub fn check_out(
     lock: &WorkingCopyLock,
     release: ReleaseId,
     check: Option<&TreeCheck<'_>>,
+    is_in_wave: bool,
 ) -> Result<Result<UpdatedFiles, TreeRejection>, Error> {
     let staged = check.filter(|check| !check.is_live).map(|check| check as &dyn TreeValidator);
     let live = check.filter(|check| check.is_live).map(|check| check as &dyn TreeValidator);
@@ -145,7 +147,7 @@ pub fn check_out(
     match outcome {
         UpdateOutcome::Updated(updated) => Ok(Ok(updated)),
         UpdateOutcome::Conflicted(conflicts) => {
-            Err(conflict_error(update.context, working_copy, release, &conflicts, false))
+            Err(conflict_error(update.context, working_copy, release, &conflicts, is_in_wave))
         }
         UpdateOutcome::Rejected { cause, set_aside } => {
             update.context.emit(AgentEvent::EditsSetAside(&set_aside));

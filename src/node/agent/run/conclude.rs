@@ -1,19 +1,17 @@
 //! The end of a run: its result, its closing messages and the cleanup.
 
 use ecconfigd_api::{NodeFailure, NodeHealth};
-use ecconfigd_base::time::unix_now;
 use ecconfigd_fleet::node::NodeTree;
 use ecconfigd_worktree::{Snapshots, TreeId};
 
 use super::{Run, secrets};
-use crate::assignment::{commits_of, heads_at};
+use crate::assignment::heads_at;
 use crate::checkout::combine_packs;
 use crate::mail_server::reload::ReloadError;
 use crate::mail_server::traffic::MailCounters;
 use crate::mail_server::{duravip, reload, restart};
 use crate::rejection::{IncomingRevisions, UpdateRejection};
 use crate::report::record_failure;
-use crate::state::{AgentState, ids};
 use crate::update::UpdateResult;
 use crate::{AgentEvent, Error};
 
@@ -207,16 +205,6 @@ impl Run<'_> {
             counters
                 .follow_release(loaded.release.id(), Some(self.memory.assignment().stable.id()));
         }
-        // This saves the report a scan, which would take longer than the update itself.
-        let commits = ids(&commits_of(self.working_copy, self.live.checked_out));
-        AgentState::update_if_possible(&self.working_copy.paths.state, |record| {
-            if self.live.edits.is_some() {
-                record.clean_scan = None;
-            } else if self.events.has_acted {
-                record.clean_scan = Some((commits, unix_now()));
-            }
-        });
-
         let kept = Vec::from_iter(self.memory.snapshots().map(|(_, copy)| TreeId(copy)));
         if let Err(error) = Snapshots::of(self.working_copy, self.lock)
             .and_then(|snapshots| snapshots.retain(&kept))

@@ -1,11 +1,11 @@
 //! Puts a tree into the live directory: a snapshot by renaming it, and any other tree by building it.
 
-use ecconfigd_api::{NodeFailure, NodeHealth};
+use ecconfigd_api::{NodeFailure, NodeHealth, ReleaseId};
 use ecconfigd_base::message::Message;
 use ecconfigd_fleet::node::{BuildAbility, NodeMemory, NodeTree};
 use ecconfigd_worktree::{
-    FileStatus, GLOBAL, LocalChange, RestoreOutcome, SavedEdits, Snapshots, TreeId, TreeValidator,
-    UpdatedFiles, edit_ids,
+    FileStatus, GLOBAL, LocalChange, RestoreOutcome, SavedEdits, Snapshots, TreeId, TreeRejection,
+    TreeValidator, UpdatedFiles,
 };
 
 use super::Run;
@@ -47,8 +47,7 @@ impl Run<'_> {
         }
         let before = self.live;
         let release = self.memory.assignment().release;
-        let Ok(updated) = check_out(self.update, self.working_copy, self.lock, release.id(), None)?
-        else {
+        let Ok(updated) = self.check_out(release.id(), None)? else {
             return Ok(());
         };
         self.note_files(&updated);
@@ -116,8 +115,7 @@ impl Run<'_> {
         self.memory = before;
         self.state.restart = pending_restart;
         self.state.hook_paths = queued;
-        self.live =
-            ScannedDirectory::scan(self.working_copy, self.state.installed, Some(&self.memory))?;
+        self.rescan()?;
         match result? {
             Some(Setback::LostSnapshot) => self.memory.lose_snapshot(tree),
             Some(Setback::FailedCheck(failure)) => self.reject_after_check(tree, *failure)?,
@@ -161,7 +159,7 @@ impl Run<'_> {
         self.working_copy.ensure_no_conflicts()?;
         let commits = commits_of(self.working_copy, tree.release.id());
         if self.memory.is_assigned(tree) && !self.working_copy.is_at(&commits)? {
-            match check_out(self.update, self.working_copy, self.lock, tree.release.id(), check)? {
+            match self.check_out(tree.release.id(), check)? {
                 Ok(updated) => installation.updated = updated,
                 Err(cause) => return Ok(Some(Setback::FailedCheck(cause.0))),
             }
@@ -179,6 +177,15 @@ impl Run<'_> {
         }
         context.warn_if_hidden(check::VARIABLE);
         Ok(None)
+    }
+
+    fn check_out(
+        &mut self,
+        release: ReleaseId,
+        check: Option<&TreeCheck<'_>>,
+    ) -> Result<Result<UpdatedFiles, TreeRejection>, Error> {
+        let is_in_wave = self.memory.assignment().is_in_wave;
+        check_out(self.update, self.working_copy, self.lock, release, check, is_in_wave)
     }
 
     /// Rejects a release that has failed the check, unless something else is at fault.
@@ -233,7 +240,7 @@ impl Run<'_> {
     /// Records that the live directory, as it is now, is `tree`.
     pub(super) fn recognize(&mut self, tree: NodeTree) -> Result<(), Error> {
         let checked_out = checked_out(self.working_copy)?;
-        self.live = ScannedDirectory { checked_out, edits: edit_ids(self.working_copy)?.all, tree };
+        self.live = ScannedDirectory { checked_out, edits: self.edit_ids()?.all, tree };
         self.state.installed = Some(self.live);
         Ok(())
     }
@@ -260,8 +267,7 @@ impl Run<'_> {
             }
             self.update.context.emit(AgentEvent::UntestedEditsSetAside(&saved));
         }
-        self.live =
-            ScannedDirectory::scan(self.working_copy, self.state.installed, Some(&self.memory))?;
+        self.rescan()?;
         Ok(())
     }
 

@@ -197,8 +197,7 @@ impl Run<'_> {
         self.build =
             if is_first_trial { BuildAbility::Possible } else { BuildAbility::OnlyWithRelease };
         let repaired = if assignment.is_held { Ok(()) } else { secrets::repair(self) };
-        self.live =
-            ScannedDirectory::scan(self.working_copy, self.state.installed, Some(&self.memory))?;
+        self.rescan()?;
         if assignment.is_held {
             return Ok(());
         }
@@ -245,14 +244,14 @@ impl Run<'_> {
         let is_pending =
             !self.memory.is_assigned(self.memory.current()) || self.memory.loaded().is_none();
         let is_due = is_pending || self.memory.is_withdrawn(self.live.tree);
-        if !is_due
-            || self.live.edits.is_none()
-            || self.memory.has_rejected_assignment(self.has_mail_server())
-        {
+        if !is_due || self.memory.has_rejected_assignment(self.has_mail_server()) {
             return Ok(());
         }
         ensure_updatable(self.update, self.working_copy)?;
-        if self.update.mode.strategy != MergeStrategy::Abort || self.live.checked_out == release {
+        if self.live.edits.is_none()
+            || self.update.mode.strategy != MergeStrategy::Abort
+            || self.live.checked_out == release
+        {
             return Ok(());
         }
         let plan = self
@@ -393,7 +392,8 @@ impl Run<'_> {
         let memory = &self.memory;
         self.state.causes.retain(|(tree, _)| memory.is_rejected(*tree));
         AgentState::update(&self.working_copy.paths.state, |record| {
-            record.adopt_update(&self.state, memory)
+            record.adopt_update(&self.state, memory);
+            self.pass_on_scan(record);
         })
     }
 
