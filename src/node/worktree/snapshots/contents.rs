@@ -32,7 +32,7 @@ pub(super) struct TreeContents {
     /// The files that move from tree to tree instead: ignored, special and unreadable ones.
     pub carried: Vec<Vec<u8>>,
     pub directories: BTreeSet<Vec<u8>>,
-    plaintexts: BTreeSet<Vec<u8>>,
+    pub plaintexts: BTreeSet<Vec<u8>>,
 }
 
 impl TreeContents {

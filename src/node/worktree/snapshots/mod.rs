@@ -115,7 +115,10 @@ impl<'a> Snapshots<'a> {
             rename(&slot(paths, id).0, &spare.0)?;
         }
         // A secret that has been replaced must not stay on the disk until the next snapshot.
-        spare.keep_reusable(&paths.tree, &TreeContents::of(self.working_copy)?).map(drop)
+        if spare.record().is_none_or(|record| record.has_plaintexts) {
+            spare.keep_reusable(&paths.tree, &TreeContents::of(self.working_copy)?)?;
+        }
+        Ok(())
     }
 
     /// Swaps a snapshot with the live tree atomically, together with its commits. Ignored files are carried over. This

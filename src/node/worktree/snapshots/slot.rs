@@ -28,6 +28,8 @@ pub(super) struct SnapshotSlot(pub PathBuf);
 #[derive(Serialize, Deserialize)]
 pub(super) struct SlotRecord {
     pub id: TreeId,
+    /// Whether one of the files is the plaintext of a secret.
+    pub has_plaintexts: bool,
     files: Vec<CopiedFile>,
 }
 
@@ -110,7 +112,9 @@ impl SnapshotSlot {
             let Some(before) = disk::metadata(&old)? else { continue };
             copy_metadata(&new, &old, &before, before.mode()).map_err(Error::file(&new))?;
         }
-        let content = serde_json::to_vec(&SlotRecord { id, files }).map_err(io::Error::other);
+        let has_plaintexts = !contents.plaintexts.is_empty();
+        let content = serde_json::to_vec(&SlotRecord { id, has_plaintexts, files });
+        let content = content.map_err(io::Error::other);
         content.and_then(|content| fs::write(&record, content)).map_err(Error::file(&record))?;
         Ok(true)
     }
