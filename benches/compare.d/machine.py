@@ -1,9 +1,10 @@
-"""Describes the machine and the software versions."""
+"""Describes the machine and the software versions, and waits until it is idle."""
 
 import os
 import platform
 import re
 import subprocess
+import time
 from pathlib import Path
 
 
@@ -24,6 +25,21 @@ def describe(programs):
         },
         "load_before": os.getloadavg()[0],
     }
+
+
+def wait_until_idle(seconds=0.5, timeout=120):
+    """Waits until less than half a core is busy, so that background work does not affect the next measurement."""
+    end = time.monotonic() + timeout
+    while time.monotonic() < end:
+        before = _idle_seconds()
+        time.sleep(seconds)
+        if (_idle_seconds() - before) / seconds > os.cpu_count() - 0.5:
+            return
+
+
+def _idle_seconds():
+    """Summed over all cores."""
+    return float(Path("/proc/uptime").read_text().split()[1])
 
 
 def _version(*command):

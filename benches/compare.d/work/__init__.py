@@ -10,6 +10,7 @@ BENCHMARKS = {
     "validated-push": validated_push.measure,
     "notify": notify.measure,
     "watch": watch.measure,
+    "reload": watch.measure_reloads,
     "fleet": fleet.measure,
     "replication": replication.measure,
     "failover": replication.measure_failover,

@@ -6,6 +6,7 @@ import subprocess
 import time
 from functools import partial
 
+from load import Load
 from peers.cluster import Cluster
 from rounds import compare, percentile
 
@@ -54,7 +55,10 @@ def _failing_rollout(bench, server, nodes):
 
 
 def start_nodes(bench, server, *options):
-    command = bench.load.command(server, bench.scale.fleet, "fleet", *options)
+    # Another build may have another protocol for its nodes, which only its own load generator speaks.
+    own = server.programs / "examples/load"
+    load = Load(own) if server.programs == bench.other_programs and own.exists() else bench.load
+    command = load.command(server, bench.scale.fleet, "fleet", *options)
     return subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
 

@@ -1,4 +1,5 @@
-"""What validation adds to a git push that changes one value in one file."""
+"""What validation adds to a git push that changes one value in one file, and how that compares with a server that checks
+nothing."""
 
 import itertools
 
@@ -13,18 +14,15 @@ UNVALIDATED = "not validated"
 
 
 def measure(bench):
-    return [_line(bench, "none included", _separate_files), _line(bench, "all included", _included_files)]
+    return [*_lines(bench, "none included", _separate_files), *_lines(bench, "all included", _included_files)]
 
 
-def _line(bench, title, push_site):
+def _lines(bench, title, push_site):
     """`push_site` fills a clone and its server, and returns a function from a value to the changed files."""
-    def prepare(programs, is_validated=True):
-        cluster = Cluster(bench, programs, 1)
-        settings = "" if is_validated else "errors = off warnings = off refuse_risks = ()"
-        cluster.commit_global("ecconfigd.conf", f"validation {{ {settings} }}\n")
-        clone = Clone(cluster.clients, cluster.members[0], bench.new_directory())
+    def workload(server, is_validated):
+        clone = Clone(bench.clients_of(server), server, bench.new_directory())
         change = push_site(bench.scale, clone, is_validated)
-        cluster.wait_until_idle()
+        server.process.wait_until_idle(0.2)
         values = itertools.count(6)
 
         def run_round():
@@ -33,10 +31,21 @@ def _line(bench, title, push_site):
 
         return run_round
 
-    peers = {UNVALIDATED: prepare(bench.programs, is_validated=False)}
+    def prepare(programs, is_validated=True):
+        cluster = Cluster(bench, programs, 1)
+        settings = "" if is_validated else "errors = off warnings = off refuse_risks = ()"
+        cluster.commit_global("ecconfigd.conf", f"validation {{ {settings} }}\n")
+        return workload(cluster.members[0], is_validated)
+
+    backend = bench.start_http_backend()
+    peers = {UNVALIDATED: prepare(bench.programs, is_validated=False), backend.name: workload(backend, is_validated=False)}
     results = compare(bench, bench.scale.long_rounds * bench.scale.commits, prepare, peers)
     bench.stop_all()
-    return results.line(f"validated push of one file, {title}", "ms", "time", UNVALIDATED, at_least=GOAL)
+    work = f"validated push of one file, {title}"
+    return [
+        results.line(work, "ms", "time", UNVALIDATED, at_least=GOAL),
+        results.line(work, "ms", "time", backend.name, at_least=1),
+    ]
 
 
 def _included_files(scale, clone, is_validated):
