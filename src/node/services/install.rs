@@ -1,11 +1,14 @@
 //! Carries out a plan on the host, and stores what has been installed.
 
-use std::fs;
-use std::path::PathBuf;
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
 
-use ecconfigd_base::files::{self, if_present};
+use ecconfigd_base::files::{if_present, sync_dir};
 use ecconfigd_base::message::{Message, log_warning};
 use ecconfigd_base::time::unix_now;
+use rustix::fs::{CWD, RenameFlags, renameat_with};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -23,15 +26,36 @@ pub fn load<T: DeserializeOwned + Default>(
     name: &str,
 ) -> Result<T, Message> {
     let file = service.state.join(name);
-    let read = || Ok(serde_json::from_slice(&fs::read(&file)?)?);
+    let read = || {
+        let opened = File::open(&file)?;
+        // By now it may be the spare, which the next `store` overwrites.
+        opened.lock_shared()?;
+        Ok(serde_json::from_str(&io::read_to_string(opened)?)?)
+    };
     Ok(if_present(read()).map_err(file_error("read", &file))?.unwrap_or_default())
 }
 
 pub fn store(service: &ManagedService, name: &str, value: &impl Serialize) -> Result<(), Message> {
     let file = service.state.join(name);
-    let write = || files::replace(&file, &serde_json::to_vec(value)?, 0o600, None);
+    let write = || replace_through_spare(&file, serde_json::to_vec(value)?);
     service.create_state()?;
     write().map_err(file_error("write", &file))
+}
+
+/// Overwrites a spare file, and swaps it with `file`. Neither ever shrinks, so a revert finds the space that it needs for
+/// its state even on a full disk.
+fn replace_through_spare(file: &Path, mut json: Vec<u8>) -> io::Result<()> {
+    let path = file.with_extension("spare");
+    let mut spare =
+        File::options().write(true).create(true).truncate(false).mode(0o600).open(&path)?;
+    spare.lock()?;
+    json.resize(json.len().max(spare.metadata()?.len() as usize), b' ');
+    spare.write_all(&json)?;
+    spare.sync_all()?;
+    // There is nothing to swap with at first, and not every file system can do it.
+    renameat_with(CWD, &path, CWD, file, RenameFlags::EXCHANGE)
+        .or_else(|_| fs::rename(&path, file))?;
+    sync_dir(file.parent().unwrap_or(file))
 }
 
 /// The installed files that somebody has changed or deleted.

@@ -5,6 +5,8 @@ mod file_operations;
 use std::fs;
 use std::process::{Command, Output};
 
+use ecconfigd_base::skip::skip_test;
+
 use crate::fixture::machine::{ECCFG, HealthyPeer, Machine};
 use crate::fixture::{Clone, Server, eventually, private_mounts, succeeds, text};
 
@@ -247,6 +249,25 @@ fn candidate_is_reverted_on_a_full_disk_without_a_server() {
     let Some(printed) = site.on_small_disk(script) else { return };
     assert_eq!(site.loaded(), "a1 b1", "{printed}");
     assert!(printed.contains("edited\n"), "{printed}");
+}
+
+#[test]
+fn service_is_reverted_while_var_is_full() {
+    if !nix::unistd::geteuid().is_root() {
+        return skip_test("installing the files of a service requires root");
+    }
+    let site = Site::new(WAVES);
+    site.node.add_service("filter");
+    site.clone.write("default/filter/rules", "good\n");
+    site.deploy("a2");
+    site.node.ok("rollout promote");
+    site.clone.write("default/filter/rules", "stopped\n");
+    site.deploy("a3");
+    site.node.ok("rollout abort");
+    let script = r#"cp -a var saved && mount -t tmpfs -o size=1m small var && cp -a saved/. var || exit
+        cat /dev/zero >var/flood; pull; echo "installed: $(cat etc/filter/rules)""#;
+    let Some(printed) = site.on_small_disk(script) else { return };
+    assert!(printed.contains("installed: good\n"), "{printed}");
 }
 
 #[test]
