@@ -219,6 +219,22 @@ fn crashed_mail_server_without_a_restart_command_keeps_its_snapshot() {
 }
 
 #[test]
+fn dead_service_does_not_keep_the_mail_server_from_its_revert() {
+    let site = Site::new(WAVES);
+    site.use_commands(&["reload", "health"]);
+    site.node.add_service("filter");
+    let is_alive = "test ! -e $ECCFG_ROOT/filter-down";
+    let description = format!("reload = {is_alive}\ntest = {is_alive}\n");
+    fs::write(site.node.root.join("etc/eccfg/services/filter.conf"), description).unwrap();
+    site.deploy("a2");
+    fs::write(site.node.root.join("filter-down"), "").unwrap();
+
+    let printed = text(&site.pull());
+
+    assert_eq!(site.loaded(), "a1 b1", "{printed}");
+}
+
+#[test]
 fn edits_do_not_keep_a_stopped_release_live() {
     // The first conflicts with the stable release, and the second fails the check.
     for (path, edit) in [("a.txt", "draft\n"), ("b.txt", "invalid\n")] {

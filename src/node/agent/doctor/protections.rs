@@ -11,7 +11,7 @@ use serde::Serialize;
 use super::Examination;
 use crate::mail_server::check::{self, check_command};
 use crate::mail_server::confirm::RESTART_VARIABLE;
-use crate::mail_server::confirm::restart_command;
+use crate::mail_server::confirm::restart_commands;
 use crate::mail_server::reload;
 use crate::mail_server::traffic::{self, CounterSource};
 use crate::probe::NodeProbe;
@@ -101,7 +101,7 @@ pub fn disabled(
     } else if let Some(fix) = relay_fix {
         add("relay", "a change that opens a relay may not be reverted", fix);
     }
-    if matches!(restart_command(context), Ok(None)) {
+    if restart_commands(context).is_ok_and(|commands| commands.is_empty()) {
         let mut fix =
             format!("set {RESTART_VARIABLE}, or `restart` in the description of a service");
         if examination.has_console() {

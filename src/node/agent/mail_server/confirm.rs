@@ -20,8 +20,8 @@ use nix::libc::O_NOFOLLOW;
 use super::console::{self, installed_console_command};
 use super::duravip;
 use super::loaded::PendingLoad;
-use super::reload::{self, own_reload_command, reload_command};
-use super::services::{self, with_services};
+use super::reload::{self, own_reload_command};
+use super::services::{self, load_commands, with_services};
 use super::shell::{CommandFailure, ShellCommand, configured_command, has_succeeded};
 use super::traffic::around_reload;
 use crate::drift::record_installed_edits;
@@ -62,13 +62,13 @@ pub fn health_command(context: Context<'_>) -> Result<Option<String>, Error> {
     Ok(with_services(context, Step::Test, own)?.filter(|line| Some(line) != version.as_ref()))
 }
 
-/// A restart takes the place of a reload, so `None` if it would leave out a mail server that reads the working copy.
-pub fn restart_command(context: Context<'_>) -> Result<Option<String>, Error> {
+/// A restart takes the place of a reload, so there are none if it would leave out a mail server that reads the working copy.
+pub fn restart_commands(context: Context<'_>) -> Result<Vec<String>, Error> {
     let own = configured_command(context, RESTART_VARIABLE)?;
     let is_complete = own.is_some()
         || own_reload_command(context)?.is_none()
         || services::adopted(context)?.iter().any(|service| !service.has_files());
-    Ok(with_services(context, Step::Restart, own)?.filter(|_| is_complete))
+    if is_complete { load_commands(context, Step::Restart, own) } else { Ok(Vec::new()) }
 }
 
 /// How the mail server gets the checked-out files.
@@ -88,39 +88,42 @@ impl LoadMethod {
 /// The commands that control this node's mail server.
 pub struct MailServer<'a> {
     context: Context<'a>,
-    reload: String,
+    reload: Vec<String>,
     /// The configured health check.
     health: Option<String>,
     /// The console's `version`, which is the default health check.
     version: Option<String>,
-    restart: Option<String>,
+    restart: Vec<String>,
     has_loaded: Cell<bool>,
 }
 
 impl<'a> MailServer<'a> {
     /// `None` if this node has no reload command.
     pub fn of(context: Context<'a>) -> Result<Option<Self>, Error> {
-        let Some(reload) = reload_command(context)? else { return Ok(None) };
+        let reload = load_commands(context, Step::Reload, own_reload_command(context)?)?;
+        if reload.is_empty() {
+            return Ok(None);
+        }
         let health = health_command(context)?;
         let version = installed_console_command(context, VERSION_REQUEST)?;
-        let restart = restart_command(context)?;
+        let restart = restart_commands(context)?;
         Ok(Some(Self { context, reload, health, version, restart, has_loaded: Cell::default() }))
     }
 
     pub fn can_restart(&self) -> bool {
-        self.restart.is_some()
+        !self.restart.is_empty()
     }
 
     /// Has the mail server load the checked-out files. Each reload is killed after `time_limit`.
     pub fn load(&self, method: LoadMethod, time_limit: Duration) -> Result<(), Box<NodeFailure>> {
-        let restart = self.restart.as_ref().filter(|_| method == LoadMethod::Restart);
         let is_mail_server = console::known_product(self.context) == Some(Product::MailServer);
-        let pending = PendingLoad::begin(self.context, is_mail_server && self.reloads_by_console());
+        let uses_console = self.reload.iter().any(|line| is_console_reload(line));
+        let pending = PendingLoad::begin(self.context, is_mail_server && uses_console);
 
         self.has_loaded.set(true);
-        around_reload(self.context, || match restart {
-            Some(line) => self.run_restart(line),
-            None => self.run_reloads(&pending, time_limit),
+        around_reload(self.context, || match method {
+            LoadMethod::Restart if self.can_restart() => self.run_restart(),
+            _ => self.run_reloads(&pending, time_limit),
         })?;
         if pending.follow_ups.announces_duravip
             && let Err(failure) = duravip::announce(self.context)
@@ -132,16 +135,13 @@ impl<'a> MailServer<'a> {
         Ok(())
     }
 
-    /// Whether the reload is the console's own command, whose answer and timing the manuals describe.
-    fn reloads_by_console(&self) -> bool {
-        self.reload.contains(CONSOLE_PROGRAM) && self.reload.trim_end().ends_with(RELOAD_REQUEST)
-    }
-
-    fn run_restart(&self, line: &str) -> Result<(), Box<NodeFailure>> {
+    fn run_restart(&self) -> Result<(), Box<NodeFailure>> {
         self.context.emit(AgentEvent::Restarting);
         console::forget_reload(self.context);
-        let result = ShellCommand::new(self.context, RESTART_VARIABLE, line).run(has_succeeded);
-        result.map(drop).map_err(|failure| failure.at_stage(FailureStage::Reload))
+        run_all(&self.restart, |line| {
+            let result = ShellCommand::new(self.context, RESTART_VARIABLE, line).run(has_succeeded);
+            result.map(drop).map_err(|failure| failure.at_stage(FailureStage::Reload))
+        })
     }
 
     /// Reloads the mail server, and waits until its ports are open. Reloads twice if a listener may have moved
@@ -151,7 +151,8 @@ impl<'a> MailServer<'a> {
         pending: &PendingLoad<'_>,
         time_limit: Duration,
     ) -> Result<(), Box<NodeFailure>> {
-        let mut result = self.run_reload(time_limit);
+        let reload = || run_all(&self.reload, |line| self.run_reload(line, time_limit));
+        let mut result = reload();
         let reloads_again = match &result {
             Ok(()) => pending.follow_ups.reloads_again || pending.has_closed_socket(),
             // The first reload may report the port as in use, so the second one decides. One that hangs is not repeated.
@@ -159,17 +160,17 @@ impl<'a> MailServer<'a> {
         };
         if reloads_again {
             self.context.emit(AgentEvent::ReloadingAgain);
-            result = self.run_reload(time_limit);
+            result = reload();
         }
         result?;
         wait_for_ports(pending, time_limit.min(REOPEN_TIMEOUT))
     }
 
-    /// Runs the reload command once. If it is the console's, its response is recorded and decides the result.
-    fn run_reload(&self, time_limit: Duration) -> Result<(), Box<NodeFailure>> {
-        let command = ShellCommand::new(self.context, reload::VARIABLE, &self.reload);
+    /// Runs a reload command once. If it is the console's, its response is recorded and decides the result.
+    fn run_reload(&self, line: &str, time_limit: Duration) -> Result<(), Box<NodeFailure>> {
+        let command = ShellCommand::new(self.context, reload::VARIABLE, line);
         let command = ShellCommand { time_limit, ..command };
-        if !self.reloads_by_console() {
+        if !is_console_reload(line) {
             return command
                 .run(has_succeeded)
                 .map(drop)
@@ -297,6 +298,21 @@ impl<'a> MailServer<'a> {
             .run(|output| has_succeeded(output) && console::record_version(self.context, output))
             .map(drop)
     }
+}
+
+/// Whether this is the console's own reload, whose answer and timing the manuals describe.
+fn is_console_reload(line: &str) -> bool {
+    line.contains(CONSOLE_PROGRAM) && line.trim_end().ends_with(RELOAD_REQUEST)
+}
+
+/// Runs every command, and returns the first failure. A dead service must not keep the mail server from its files, which
+/// may be those of a revert.
+fn run_all(
+    lines: &[String],
+    run: impl Fn(&str) -> Result<(), Box<NodeFailure>>,
+) -> Result<(), Box<NodeFailure>> {
+    let results = Vec::from_iter(lines.iter().map(|line| run(line)));
+    results.into_iter().collect()
 }
 
 /// Fails if a port stays closed that was open before the reload, and that the files still have.

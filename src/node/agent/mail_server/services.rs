@@ -43,6 +43,15 @@ pub fn with_services(
     Ok(Some(other.map_or(line.clone(), |other| format!("{line} || exit; {other}"))))
 }
 
+/// The separate command lines with which the services, and then the mail server, load their files.
+pub fn load_commands(
+    context: Context<'_>,
+    step: Step,
+    own: Option<String>,
+) -> Result<Vec<String>, Error> {
+    Ok(with_services(context, step, None)?.into_iter().chain(own).collect())
+}
+
 /// The name of a command for messages. Its `variable` may be unset if the services are all that it runs.
 pub fn command_name<'a>(variable: &'a str, line: &str) -> &'a str {
     if line.contains(HELPER) && !line.contains("|| exit") { HELPER } else { variable }
