@@ -139,6 +139,18 @@ fn revisions_that_arrived_together_are_all_undone() {
 }
 
 #[test]
+fn revisions_that_stop_together_are_all_undone() {
+    let site = Site::failing_on_poison("ECCFG_CHECK");
+    site.global.push_file("ecconfigd.conf", "rollout { waves = ( \"100%\" ) bake = 600 }\n");
+    site.node.ok("pull");
+    site.default.push_file("b.conf", "# harmless\n");
+    site.node.ok("pull");
+    site.default.push_file("a.conf", POISON);
+    let output = site.node.fails(9, "pull");
+    site.assert_undo_helps(&output, &["rollback 2"]);
+}
+
+#[test]
 fn node_that_is_far_behind_does_not_suggest_a_rollback() {
     let site = Site::failing_on_poison("ECCFG_CHECK");
     for number in 0..3 {

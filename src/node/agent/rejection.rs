@@ -1,6 +1,6 @@
 //! Explains a rejected update: which revisions failed, what the node runs now, and how to undo them.
 
-use ecconfigd_api::{FailureStage, NodeFailure, ReleaseId, SubclusterRevision};
+use ecconfigd_api::{FailureStage, NodeFailure, Release, ReleaseId, SubclusterRevision};
 use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_worktree::{GLOBAL, WorkingCopy, first_parents, revisions};
 use git2::{Oid, Repository};
@@ -56,18 +56,22 @@ impl IncomingRevisions {
 }
 
 impl RevisionSpan {
-    fn count(&self) -> Option<u64> {
-        Some(self.newest.revision - self.previous.as_ref()?.revision)
+    /// The number of revisions to undo. A stop includes all since the `stable` release, also those that have passed here.
+    fn count(&self, stable: Option<Release>) -> Option<u64> {
+        let previous = self.previous.as_ref()?.revision;
+        let stable =
+            stable.map_or(previous, |stable| stable.half(&self.newest.subcluster).revision);
+        Some(self.newest.revision - previous.min(stable))
     }
 
     /// If several revisions arrived together, any of them may be at fault, so the command undoes them all. `None` if
     /// it would undo too much. Only a candidate is likely to be the latest revision.
-    fn undo_command(&self, is_candidate: bool) -> Option<String> {
+    fn undo_command(&self, is_candidate: bool, stable: Option<Release>) -> Option<String> {
         let option = if self.newest.subcluster == GLOBAL { "--global " } else { "" };
-        match self.count()? {
+        match self.count(stable)? {
             1 => Some(format!("`eccfg undo {option}{}`", self.newest.revision)),
-            2..=MAX_UNDONE if is_candidate => {
-                Some(format!("`eccfg rollback {option}{}`", self.previous.as_ref()?.revision))
+            count @ 2..=MAX_UNDONE if is_candidate => {
+                Some(format!("`eccfg rollback {option}{}`", self.newest.revision - count))
             }
             _ => None,
         }
@@ -109,6 +113,8 @@ pub struct UpdateRejection {
     pub(crate) is_reverted: bool,
     /// The node's subcluster, if the release is the candidate of its rollout.
     pub(crate) rollout: Option<String>,
+    /// The stable release, if the failure is certain to stop the rollout, as it is in a wave.
+    pub(crate) stable: Option<Release>,
 }
 
 impl UpdateRejection {
@@ -116,14 +122,16 @@ impl UpdateRejection {
         if failure.revisions.is_empty() {
             failure.revisions = incoming.newest();
         }
-        Self { failure, incoming, is_reverted: true, rollout: None }
+        Self { failure, incoming, is_reverted: true, rollout: None, stable: None }
     }
 
     fn undo_hint(&self) -> String {
         let spans = &self.incoming.0;
-        let commands: Option<Vec<String>> =
-            spans.iter().map(|span| span.undo_command(self.rollout.is_some())).collect();
-        let count: u64 = spans.iter().filter_map(RevisionSpan::count).sum();
+        let commands: Option<Vec<String>> = spans
+            .iter()
+            .map(|span| span.undo_command(self.rollout.is_some(), self.stable))
+            .collect();
+        let count: u64 = spans.iter().filter_map(|span| span.count(self.stable)).sum();
         match (commands.map(|commands| commands.join(" and ")), count) {
             (None, _) | (_, 0) => {
                 "to see whether other nodes have failed too, run `eccfg nodes --failed`".to_owned()
