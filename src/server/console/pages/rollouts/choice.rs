@@ -3,7 +3,7 @@
 use ecconfigd_api::{CommitResponse, ROLLOUT_NOTICE, is_held_back};
 use ecconfigd_git::protocol::{NOW, RETRY};
 
-use crate::html::{HtmlForm, Notice, Tone};
+use crate::html::{HtmlForm, Notice, Phrase, Tone};
 use crate::visit::Visit;
 
 const FIELD: &str = "rollout";
@@ -27,7 +27,12 @@ pub(in crate::pages) fn add(form: HtmlForm, forecast: Option<&str>) -> HtmlForm 
 /// Shows a forecast.
 pub(in crate::pages) fn notice(forecast: &str) -> Notice {
     let tone = if is_held_back(forecast) { Tone::Warning } else { Tone::Neutral };
-    Notice::new(tone, forecast.replace(ROLLOUT_NOTICE, "").trim_end())
+    let text = forecast.replace(ROLLOUT_NOTICE, "");
+    // The text is written for a terminal, with each command between backticks.
+    let parts = text.trim_end().split('`').enumerate();
+    let phrases =
+        parts.map(|(index, part)| if index % 2 == 1 { Phrase::typed(part) } else { part.into() });
+    Notice::new(tone, Phrase::join("", phrases))
 }
 
 /// The push options of the submitted choice.
@@ -35,4 +40,15 @@ pub(in crate::pages) fn push_options(visit: &Visit) -> Vec<String> {
     // The field comes from the browser, and could otherwise carry any push option.
     let offered = [NOW, RETRY].into_iter();
     offered.filter(|option| *option == visit.parameters.get(FIELD)).map(str::to_owned).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn forecast_shows_commands_without_backticks() {
+        let html = notice("Rollout: To follow it, run `eccfg rollout`.").to_string();
+        assert!(html.contains(r#"run <span class="typed">eccfg rollout</span>."#), "{html}");
+    }
 }
