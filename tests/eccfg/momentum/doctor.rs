@@ -103,8 +103,10 @@ fn healthy_node_passes_and_is_left_untouched() {
     succeeds(node.run("pull"));
     assert_eq!(protections_off(), ["relay", "restart"], "the simulator accepts every recipient");
 
-    let mut late = Command::new("faketime");
-    late.args(["-f", "+10m", ECCFG, "--root"]).arg(&node.machine.root).arg("doctor");
+    // The command `faketime` fails if a killed process with the same ID has left its semaphore behind.
+    let mut late = Command::new(ECCFG);
+    late.env("LD_PRELOAD", "/usr/$LIB/faketime/libfaketimeMT.so.1").env("FAKETIME", "+10m");
+    late.env("DONT_FAKE_MONOTONIC", "1").arg("--root").arg(&node.machine.root).arg("doctor");
     assert_eq!(findings(late)["clock"], "failed");
     drop(server);
     assert_eq!(findings(node.eccfg("doctor"))["servers"], "failed");
