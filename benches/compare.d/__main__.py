@@ -55,7 +55,7 @@ def _lines(name, bench):
         traceback.print_exc()
         return [table.Line(name, "", note=f"failed: {error}".splitlines()[0][:60], failed=True)]
     finally:
-        bench.stop_all()
+        bench.clean_up()
 
 
 def _report_time(what, start):

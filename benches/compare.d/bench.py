@@ -84,6 +84,12 @@ class Bench:
         while self.servers:
             self.stop(self.servers[-1])
 
+    def clean_up(self):
+        """Ends a benchmark. The files of its nodes would otherwise keep gigabytes of memory."""
+        self.stop_all()
+        for directory in self.client_directory.glob("*/opt"):
+            shutil.rmtree(directory)
+
     def new_server_directory(self):
         directory = self.directory / f"server{next(self._numbers)}"
         directory.mkdir()
