@@ -13,11 +13,15 @@ use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::Snapshot;
 use hyper::StatusCode;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::endpoints::files::conditional::TaggedContent;
 use crate::endpoints::{Call, HandlerResult};
 use crate::request::json;
+
+/// How long a node that keeps its release waits for its new assignment. The start and the stop of a rollout change the
+/// assignments of all nodes, and those that have to load or revert something go first.
+const SAME_RELEASE_DELAY: Duration = Duration::from_millis(300);
 
 /// A node that requests its assignment instead of the newest revisions.
 #[derive(Debug, PartialEq, Eq)]
@@ -152,6 +156,14 @@ pub(super) fn status_list(
     names: &[String],
     node: Option<&PollingNode>,
 ) -> Result<TaggedContent, Error> {
+    Ok(TaggedContent::new(json::line(&heads(app, names, node)?)))
+}
+
+fn heads(
+    app: &App,
+    names: &[String],
+    node: Option<&PollingNode>,
+) -> Result<Vec<SubclusterHead>, Error> {
     if let Some(impairment) = app.log.health().poll_rejection(false) {
         return Err(Error::Impaired(impairment));
     }
@@ -189,7 +201,7 @@ pub(super) fn status_list(
     if let Some(node) = node {
         assign(app, &mut list, &readable, node);
     }
-    Ok(TaggedContent::new(json::line(&list)))
+    Ok(list)
 }
 
 /// Rejects a request for an assignment if this server has no leader, because it may have missed a stop. The node then
@@ -222,26 +234,32 @@ pub(super) async fn wait_for_change(
     let timed_out = sleep(limit);
     let drained = drain.requested();
     tokio::pin!(timed_out, drained);
-    let mut has_waited = false;
+    // The commits of the known status, once the poll has waited.
+    let mut known_commits = None;
     loop {
         // Subscribe before reading, so that no change is missed in between.
         let mut changes = match node {
             Some(_) => ChangeListener::for_assignments(app, names),
             None => ChangeListener::new(app, names),
         };
-        let status = status_list(app, names, node)?;
+        let heads = heads(app, names, node)?;
+        let status = TaggedContent::new(json::line(&heads));
+        let commits = Vec::from_iter(heads.into_iter().map(|head| head.commit));
         if status.tag() != known {
-            return Ok(status);
+            if node.is_none() || known_commits.as_ref() != Some(&commits) {
+                return Ok(status);
+            }
+            let deadline = timed_out.deadline().min(Instant::now() + SAME_RELEASE_DELAY);
+            timed_out.as_mut().reset(deadline);
         }
 
         // Thousands of nodes wait at once, and the status is cheap to build again.
         drop(status);
-        if has_waited {
+        if known_commits.replace(commits).is_some() {
             tracing::trace!("long poll has woken up, and keeps waiting");
         } else {
             tracing::trace!("long poll is waiting for a change");
         }
-        has_waited = true;
         tokio::select! {
             () = changes.changed() => {}
             () = &mut timed_out => return status_list(app, names, node),
