@@ -69,7 +69,10 @@ impl Run<'_> {
     /// Whether the run scans for edits, which takes longer than the rest of an update. New edits matter only to a load
     /// or a check, because the merge finds conflicts by itself, and the report finds drift.
     fn scans(&self) -> bool {
-        self.has_mail_server() || self.commands.check.is_some() || self.live.edits.is_some()
+        self.has_mail_server()
+            || self.commands.check.is_some()
+            || self.live.edits.is_some()
+            || self.memory.snapshots().next().is_some()
     }
 
     pub(super) fn edit_ids(&self) -> Result<EditIds, Error> {
