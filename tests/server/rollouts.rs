@@ -279,6 +279,17 @@ fn node_that_rejects_a_global_revision_is_failed_in_its_own_subcluster() {
 }
 
 #[test]
+fn page_of_a_complete_rollout_names_the_failed_nodes() {
+    let server = start();
+    push(&server.git().clone_of("default"), "a.conf", "a\n", &["-o", "now"]);
+    reject(&server, "mta2");
+    report_of(&server, "mta1", "release").send(&server);
+    eventually("the rollout completes", || status(&server)["state"] == "complete");
+    let page = server.curl("/console/rollout?s=default").send().text();
+    assert!(page.contains("This revision has failed on"), "{page}");
+}
+
+#[test]
 fn undeleted_subcluster_keeps_its_stop_and_holds() {
     const WEST: &str = "/subclusters/west/rollout";
     let server = start();

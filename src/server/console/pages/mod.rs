@@ -65,7 +65,7 @@ const PAGES: &[PageEntry] = &[
     page("", Some(In::Overview), Action::UseConsole, overview::page)
         .needing(&[Need::Members, Need::Nodes]),
     page("rollouts", Some(In::Rollouts), Action::UseConsole, rollouts::list),
-    page("rollout", Some(In::Rollouts), Action::UseConsole, rollouts::page),
+    page("rollout", Some(In::Rollouts), Action::UseConsole, rollouts::page).needing(&[Need::Nodes]),
     page("promote", Some(In::Rollouts), Action::StopRollout, rollouts::confirm_promotion),
     page("revision", Some(In::History), Action::UseConsole, history::revision::page)
         .needing(&[Need::Nodes]),

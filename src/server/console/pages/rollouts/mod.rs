@@ -41,6 +41,7 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
     };
     let actions = [undo::button(visit, &shown.status), buttons(visit, &shown.status)];
     page.action(Phrase::join("", actions));
+    progress::add_failed_nodes(visit, &shown, &mut page);
     progress::add_state(&shown, &mut page);
     progress::add_waves(&shown, &mut page);
     list::add_participants(visit, &shown.status, &mut page);

@@ -1,7 +1,7 @@
 //! How far a rollout has come: what it waits for or why it stopped, and its waves.
 
 use ecconfigd_api::{
-    FailedNode, NodeSample, RolloutOutcome, RolloutPhase, RolloutRecord, RolloutStatus,
+    FailedNode, NodeSample, NodeState, RolloutOutcome, RolloutPhase, RolloutRecord, RolloutStatus,
     RolloutStop, WaitReason, WaveState, WaveStatus,
 };
 use ecconfigd_base::time::duration;
@@ -17,6 +17,7 @@ use crate::html::{
 };
 use crate::pages::phrases::{ago, node_link, revision_link};
 use crate::parameters::url;
+use crate::visit::Visit;
 
 /// Maximum number of nodes that are named below the map of a wave.
 const NAMED: usize = 6;
@@ -52,6 +53,22 @@ pub(super) fn add_state(shown: &ShownRollout, page: &mut Page) {
             "The changes that need a restart are unverified. Restart the mail server on {nodes}."
         );
         page.add(Notice::new(Tone::Warning, text));
+    }
+}
+
+/// A rollout tolerates some failures, and a node can fail after it, so a complete one may not be running everywhere.
+pub(super) fn add_failed_nodes(visit: &Visit, shown: &ShownRollout, page: &mut Page) {
+    let mut failed = NodeSample::default();
+    for row in visit.fleet().iter().filter(|_| !shown.is_current) {
+        let is_assigned = row.subcluster() == shown.status.subcluster
+            && row.assigned.is_some_and(|assigned| assigned.own == shown.release.own);
+        if is_assigned && row.state() == NodeState::Failed {
+            failed.add(row.node());
+        }
+    }
+    if failed.count > 0 {
+        let text = Phrase::from("This revision has failed on ") + node_links(&failed) + ".";
+        page.add(Notice::new(Tone::Bad, text));
     }
 }
 
