@@ -45,6 +45,27 @@ fn commit_that_starts_a_freeze_is_not_reported_as_frozen() {
 }
 
 #[test]
+fn change_that_cannot_be_scheduled_is_an_error() {
+    let server = Server::start();
+    let machine = Machine::of(&server);
+    machine.ok("freeze --at +60m holiday");
+    let printed = machine.fails(1, "unfreeze --at +120m");
+    assert!(printed.contains("nothing was scheduled"), "{printed}");
+}
+
+#[test]
+fn commit_in_a_git_clone_leaves_the_edits_of_the_node_alone() {
+    let server = Server::start();
+    let machine = Machine::of(&server);
+    machine.write("default/common.conf", "# changed\n");
+    let clone = server.git().clone_of("default");
+    let mut commit = machine.eccfg(&["commit", "-m", "Change"]);
+    let output = commit.current_dir(&clone.path).output().unwrap();
+    assert_eq!(output.status.code(), Some(2));
+    assert!(machine.ok("status").contains("common.conf"));
+}
+
+#[test]
 fn commit_does_not_mention_a_mail_server_that_the_node_lacks() {
     let server = Server::start();
     let machine = Machine::of(&server);

@@ -62,6 +62,7 @@ pub fn run(
     if try_in_clone(session, &command, &files, printer)? {
         return Ok(Completion::Done);
     }
+    ensure_outside_clone(session, &command)?;
     // Everything below may change the owners of the node's files.
     if let EccfgCommand::Doctor { bundle } = &command {
         printer.record(|result| doctor::run(session, bundle.as_deref(), result))?;
@@ -145,6 +146,22 @@ fn try_in_clone(
         _ => return Ok(false),
     }
     Ok(true)
+}
+
+/// A user in a git clone means its files, and not those of the node, which have the same relative paths.
+fn ensure_outside_clone(session: &Session, command: &EccfgCommand) -> Result<(), Error> {
+    let uses_edits = command.requirement() == Requirement::WorkingCopy
+        && !matches!(command, EccfgCommand::Pull(_) | EccfgCommand::Put(_));
+    match uses_edits.then(|| check::clone_of_caller(session)).flatten() {
+        Some(clone) if clone.subcluster().is_some() => Err(Error::usage(
+            format!("{} is a git clone, not a working copy of eccfg", clone.root.display()),
+            [
+                "to deploy its files, use `git commit` and `git push`",
+                "to use another working copy, change into it or add `--wc DIR`",
+            ],
+        )),
+        _ => Ok(()),
+    }
 }
 
 /// Runs a command, and hands its result to the printer.

@@ -3,6 +3,7 @@
 use ecconfigd_agent as agent;
 use ecconfigd_agent::{UpdateMode, pull};
 use ecconfigd_api::{CommitOutcome, CommitRequest, CommitResponse, ErrorCode};
+use ecconfigd_base::message::Message;
 use ecconfigd_base::print;
 use ecconfigd_client as client;
 use ecconfigd_client::{Remote, percent_encode, sanitize};
@@ -69,6 +70,13 @@ impl Submitter<'_> {
         let Some(revision) =
             response.revision.filter(|_| response.outcome == CommitOutcome::Committed)
         else {
+            if options.at.is_some() {
+                return Err(Error::refused(
+                    Message::new("nothing was scheduled, because the change is already in effect")
+                        .note("it is compared with the latest revision, without other scheduled changes"),
+                    ["run this command again once those have been committed"],
+                ));
+            }
             session.output.info(change.unchanged);
             // An earlier attempt may have committed it and timed out while waiting.
             return finish(session, &options.wait, &NewRevisions::default());
