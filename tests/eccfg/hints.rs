@@ -204,7 +204,8 @@ fn failed_node_in_the_list_leads_to_the_output_of_its_command() {
     let site = Site::failing_on_poison("ECCFG_CHECK");
     site.default.push_file("a.conf", POISON);
     site.node.fails(9, "pull");
-    for command in ["nodes", "nodes --failed", "nodes wait"] {
+    assert!(site.node.fails(1, "nodes wait").contains(CAUSE));
+    for command in ["nodes", "nodes --failed"] {
         let details = site.node.fails(1, &hinted(&site.node.fails(1, command), "details")[0]);
         assert!(
             details.contains(&format!("exited with status 1\nOutput:\n  {CAUSE}\n")),

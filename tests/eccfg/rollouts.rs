@@ -532,7 +532,7 @@ fn held_node_is_neither_updated_nor_awaited() {
     let end = "  held\n\nmta3: held by admin: repair\n\n3 nodes: 1 held, 2 ok\n";
     assert!(listed.ends_with(end), "{listed}");
     let waited = site.nodes[1].ok("nodes wait");
-    assert!(waited.contains("2 of 3 nodes") && waited.ends_with("offline: mta3\n"), "{waited}");
+    assert!(waited.contains("2 of 3 nodes") && waited.ends_with("held: mta3\n"), "{waited}");
     assert!(site.nodes[1].fails(1, "nodes --behind").contains("mta3"));
     for line in ["pull --dry-run", "pull"] {
         let printed = text(&site.nodes[2].run(line));

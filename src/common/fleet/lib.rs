@@ -16,5 +16,5 @@ pub mod rollout;
 pub mod traffic;
 
 pub use node_state::{
-    MachineClaim, NodeAssignment, NodeVerdict, OFFLINE_AFTER, WaitState, node_state, resolve_name,
+    MachineClaim, NodeAssignment, NodeVerdict, OFFLINE_AFTER, node_state, resolve_name,
 };

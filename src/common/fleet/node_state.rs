@@ -6,8 +6,8 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use ecconfigd_api::{
-    AgentReport, FailureStage, NodeFailure, NodeHealth, NodeReport, NodeState, NodeStatus,
-    Obstacle, Release, ReleaseId, Timestamp,
+    AgentReport, FailureStage, NodeFailure, NodeHealth, NodeReport, NodeState, Obstacle, Release,
+    ReleaseId, Timestamp,
 };
 use ecconfigd_momentum::GLOBAL;
 
@@ -202,40 +202,6 @@ pub fn resolve_name(claims: &[MachineClaim<'_>]) -> Option<(NodeVerdict, Vec<usi
     Some((verdict, machines))
 }
 
-/// A node's progress, for a command that waits until all nodes run a revision.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum WaitState {
-    /// The node is offline or held, and is not counted.
-    Skipped,
-    /// The node is running this revision or a later one.
-    Runs,
-    /// The node may still update.
-    Waiting,
-    /// The node has rejected the newest revision and will not update.
-    Rejected,
-}
-
-impl WaitState {
-    /// The progress of `node` toward a revision of a subcluster that it pulls.
-    pub fn of(node: &NodeStatus, subcluster: &str, revision: u64) -> Self {
-        let half = node.half(subcluster);
-        let is_offline = node.state == NodeState::Offline || node.age > OFFLINE_AFTER.as_secs();
-        let has_revision = half.revision >= Some(revision);
-        // As long as there is a newer revision than the rejected one, the node may still take that.
-        let has_rejected = half.rejected >= Some(revision) && half.rejected == half.newest;
-        if is_offline || node.held {
-            Self::Skipped
-        } else if has_revision && node.running {
-            Self::Runs
-        } else if !has_revision && has_rejected || has_revision && node.update_failed {
-            // A node that has nothing to revert to keeps the files that it has rejected.
-            Self::Rejected
-        } else {
-            Self::Waiting
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use NodeState::*;
@@ -417,34 +383,6 @@ mod tests {
                 (state, is_running, listed),
                 "{machines:?}"
             );
-        }
-    }
-
-    #[test]
-    fn waiting_ends_only_for_a_node_that_runs_the_revision_or_never_will() {
-        let running = |rejected, newest| NodeStatus {
-            running: true,
-            own: NodeRevision {
-                revision: Some(2),
-                newest: Some(newest),
-                rejected,
-                ..NodeRevision::default()
-            },
-            ..NodeStatus::default()
-        };
-        let node = NodeStatus { running: false, ..running(None, 3) };
-        for (node, revision, expected) in [
-            (running(None, 3), 1, WaitState::Runs),
-            (running(None, 3), 3, WaitState::Waiting),
-            (node.clone(), 2, WaitState::Waiting),
-            (NodeStatus { update_failed: true, ..node.clone() }, 2, WaitState::Rejected),
-            (running(Some(3), 3), 2, WaitState::Runs),
-            (running(Some(3), 3), 3, WaitState::Rejected),
-            (running(Some(3), 4), 3, WaitState::Waiting),
-            (NodeStatus { held: true, ..node.clone() }, 3, WaitState::Skipped),
-            (NodeStatus { state: Offline, ..node }, 3, WaitState::Skipped),
-        ] {
-            assert_eq!(WaitState::of(&node, "default", revision), expected, "{revision} {node:?}");
         }
     }
 

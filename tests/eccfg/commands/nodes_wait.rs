@@ -16,10 +16,10 @@ fn returns_when_the_last_node_runs_the_revision() {
     one.ok("pull");
     let printed = one.fails(1, "nodes wait --timeout 0");
     assert!(
-        printed.contains("timed out waiting for 1 of 2 nodes to run revision 2 of default"),
+        printed.contains("timed out waiting for 1 of 2 nodes to run revision 2 with global"),
         "{printed}"
     );
-    assert!(printed.contains("mta2 ") && !printed.contains("mta1 "), "{printed}");
+    assert!(printed.contains("mta2") && !printed.contains("mta1"), "{printed}");
     let mut waiting = one.eccfg(&["nodes", "wait", "2"]);
     let waiting = waiting.stdout(Stdio::piped()).spawn().unwrap();
     two.ok("pull");
@@ -27,6 +27,10 @@ fn returns_when_the_last_node_runs_the_revision() {
     assert!(waited.status.success(), "{}", text(&waited));
     assert_eq!(one.ok("nodes wait 1"), "All 2 nodes of default are running revision 1.\n");
     assert_eq!(one.ok("nodes wait HEAD global"), "All 2 nodes of global are running revision 1.\n");
+
+    server.git().clone_of("global").push_file("shared.conf", "new\n");
+    let printed = one.fails(1, "nodes wait --timeout 0");
+    assert!(printed.contains("2 of 2 nodes to run revision 2 with global revision 2"), "{printed}");
 }
 
 #[test]
@@ -42,8 +46,8 @@ fn fails_immediately_when_a_node_rejects_the_revision() {
     pull.env("ECCFG_CHECK", "echo no such option; false");
     assert_eq!(pull.output().unwrap().status.code(), Some(9));
     let printed = one.fails(1, "nodes wait 2");
-    assert!(printed.contains("1 of 2 nodes rejected revision 2 of default"), "{printed}");
-    assert!(printed.contains("no such option"), "{printed}");
+    assert!(printed.contains("revision 2 failed on 1 of 2 nodes"), "{printed}");
+    assert!(printed.contains("`eccfg nodes mta2`"), "{printed}");
     // A newer revision may succeed, so the command waits again.
     clone.push_file("new.conf", "newer\n");
     one.ok("pull");
@@ -65,8 +69,10 @@ fn fails_immediately_when_a_node_has_reverted() {
     let reload = format!("test ! -e '{}'", two.conf.join("new.conf").display());
     assert_eq!(pull.env("ECCFG_RELOAD", reload).output().unwrap().status.code(), Some(9));
     let printed = one.fails(1, "nodes wait");
-    assert!(printed.contains("1 of 2 nodes rejected revision 2 of default"), "{printed}");
-    assert!(printed.contains("mta2: revision 2 failed to load"), "{printed}");
+    assert!(printed.contains("failed on 1 of 2 nodes"), "{printed}");
+    one.ok("undo --yes 2");
+    let printed = one.fails(1, "nodes wait 2");
+    assert!(printed.contains("revision 2 of default was undone"), "{printed}");
 }
 
 #[test]
@@ -99,14 +105,13 @@ fn node_counts_as_running_a_revision_only_while_its_mail_server_is_healthy() {
             assert!(node.pull_while_down("true").status.success());
             text(&node.run("nodes")).contains("unhealthy")
         });
-        for command in [
-            "nodes",
-            "nodes --failed",
-            "nodes wait --timeout 0",
-            "nodes wait HEAD global --timeout 0",
-        ] {
+        for command in ["nodes", "nodes --failed"] {
             let printed = node.fails(1, command);
             assert!(printed.contains("  unhealthy\n") && !printed.contains("  ok\n"), "{printed}");
+        }
+        for command in ["nodes wait --timeout 0", "nodes wait HEAD global --timeout 0"] {
+            let printed = node.fails(1, command);
+            assert!(printed.contains("`eccfg nodes mta1`"), "{printed}");
         }
         node.ok("pull");
         assert_eq!(node.node_states("nodes default"), ["ok"]);

@@ -234,20 +234,12 @@ pub struct RolloutResult {
 }
 
 /// What a command has waited for.
-#[derive(Default, Serialize, JsonSchema)]
+#[derive(Serialize, JsonSchema)]
 pub struct WaitResult {
     /// The subcluster of the revision.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub subcluster: Option<String>,
+    pub subcluster: String,
     /// The awaited revision.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub revision: Option<u64>,
-    /// For `eccfg nodes wait`, the number of nodes that run the revision.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub running: Option<usize>,
-    /// For `eccfg nodes wait`, the names of the nodes that do not run the revision.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub late: Option<Vec<String>>,
+    pub revision: u64,
 }
 
 /// A change to an account.

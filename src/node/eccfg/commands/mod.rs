@@ -326,7 +326,7 @@ fn dispatch(
             }
             Some(NodesCommand::Keys) => printer.report(output, nodes::list_keys(session)?)?,
             Some(NodesCommand::Wait(options)) => {
-                printer.record(|result| nodes::wait(session, &options, result))?
+                rollout::wait_for_nodes(session, &options, printer)?
             }
         },
         EccfgCommand::Drift { wanted } => nodes::drift(session, wanted.as_deref(), printer)?,

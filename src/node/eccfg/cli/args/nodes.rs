@@ -28,8 +28,8 @@ pub struct NodesOptions {
 pub enum NodesCommand {
     /// Wait until all nodes run a revision.
     ///
-    /// A later revision also counts. Offline and held nodes are skipped. Exits with status 1 as soon as a node rejects
-    /// the revision, or on timeout, and lists the nodes that are not running it.
+    /// Unlike `eccfg rollout wait`, this does not wait for the bake time after the last node. Offline and held nodes are
+    /// skipped. Exits with status 1 if a node rejects the revision, if that is stopped or undone, and on timeout.
     #[command(after_help = examples(&["eccfg nodes wait", "eccfg nodes wait 47 west --timeout 5m"]))]
     Wait(WaitOptions),
     /// Remove a decommissioned node and revoke its key and tokens.
@@ -82,7 +82,7 @@ pub struct WaitOptions {
     /// Maximum time to wait, such as 90s or 10m.
     #[arg(long, value_name = "DURATION", value_parser = parse_timeout, default_value = "2m")]
     pub timeout: u64,
-    /// Revision number, or HEAD [default: HEAD].
+    /// Revision number, or HEAD [default: the latest revisions of the subcluster and of global].
     pub revision: Option<String>,
     /// Subcluster of the revision [default: the working copy's].
     #[arg(value_name = "SUBCLUSTER")]

@@ -6,7 +6,6 @@ mod keys;
 mod table;
 #[cfg(test)]
 mod tests;
-mod wait;
 
 use ecconfigd_api::output::ChangeFlag;
 use ecconfigd_api::{
@@ -31,7 +30,6 @@ use crate::session::Session;
 pub use self::drift::drift;
 pub use self::keys::{list_keys, revoke};
 pub use self::table::{WIDTH, fitted_lines, lines};
-pub use self::wait::{awaited_revision, parse_revision, wait};
 pub use ecconfigd_base::time::duration;
 
 /// Lists the nodes that the options select, or shows the details of one node.

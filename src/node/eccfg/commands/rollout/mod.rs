@@ -8,7 +8,7 @@ mod stop;
 mod tests;
 mod wait;
 
-use ecconfigd_api::output::{RolloutResult, WaitResult};
+use ecconfigd_api::output::RolloutResult;
 use ecconfigd_api::{RolloutAction, RolloutPhase, RolloutRecord, RolloutRequest, RolloutStatus};
 use ecconfigd_base::message::Message;
 use ecconfigd_base::time::unix_now;
@@ -20,9 +20,8 @@ use serde::Serialize;
 
 use self::status::{StatusContext, included_lines};
 pub use self::stop::undo_command;
-pub use self::wait::wait_for_commit;
-use self::wait::{AwaitedChange, NodeTally};
-use super::nodes::parse_revision;
+use self::wait::{AwaitedChange, NodeTally, parse_revision};
+pub use self::wait::{wait_for_commit, wait_for_nodes};
 use crate::Error;
 use crate::cli::args::{RolloutCommand, RolloutOptions};
 use crate::login::LoginAs;
@@ -55,11 +54,7 @@ pub fn run(
         }
         Wait { timeout, revision: named } => {
             let change = AwaitedChange::resolve(&mut remote, subcluster, named.as_deref())?;
-            printer.set_result(WaitResult {
-                subcluster: Some(change.subcluster.clone()),
-                revision: Some(change.revision),
-                ..WaitResult::default()
-            });
+            printer.set_result(change.result());
             return wait::run(session, remote, &change, timeout);
         }
         Pause(target) => (RolloutAction::Pause, target),

@@ -1,8 +1,10 @@
-//! `eccfg rollout wait` and `--wait`: succeed only once a change is stable and the nodes report that they run it.
+//! `eccfg nodes wait` succeeds once the nodes report that they run a change. For `eccfg rollout wait` and `--wait`, it must
+//! be stable too.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use ecconfigd_api::output::WaitResult;
 use ecconfigd_api::{
     NodeSample, NodeState, NodeStatus, Release, RevisionEffect, RolloutPhase, RolloutStatus,
     RolloutStop,
@@ -15,10 +17,11 @@ use ecconfigd_momentum::GLOBAL;
 use super::status::{awaits_window, cause, clean, names, progress, waiting_for};
 use super::{gates, request_status, stop};
 use crate::Error;
-use crate::cli::args::CommitWaitOptions;
-use crate::commands::nodes::{awaited_revision, warn_unresponsive_members};
+use crate::cli::args::{CommitWaitOptions, WaitOptions};
+use crate::commands::nodes::warn_unresponsive_members;
 use crate::login::LoginAs;
 use crate::output::ProgressDisplay;
+use crate::output::printer::Printer;
 use crate::session::Session;
 
 /// The minimum delay between polls.
@@ -36,6 +39,15 @@ pub struct AwaitedChange {
     pub revision: u64,
     /// The revision of `global` that the subcluster's nodes must run too.
     pub global: Option<u64>,
+}
+
+/// What ends a wait.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Goal {
+    /// There are nodes, and they run the change. It may still be baking.
+    Running,
+    /// The change is stable, and the nodes, if there are any, run it.
+    Stable,
 }
 
 /// The nodes of a subcluster, by whether they run a change.
@@ -65,6 +77,11 @@ impl AwaitedChange {
             None
         };
         Ok(Self { subcluster, revision, global })
+    }
+
+    /// For `--format json`.
+    pub fn result(&self) -> WaitResult {
+        WaitResult { subcluster: self.subcluster.clone(), revision: self.revision }
     }
 
     /// The subcluster and number of each revision.
@@ -156,6 +173,76 @@ impl NodeTally {
     }
 }
 
+/// Resolves the revision argument to a number, defaulting to the latest revision.
+///
+/// # Errors
+/// If the revision does not exist yet.
+fn awaited_revision(
+    remote: &mut Remote,
+    subcluster: &str,
+    named: Option<&str>,
+) -> Result<u64, Error> {
+    // The revision may have just been committed through another server.
+    let heads = remote.confirmed_subclusters(&[subcluster])?;
+    let newest = heads.first().and_then(|head| head.revision).unwrap_or_default();
+    let revision = named.map(parse_revision).transpose()?.flatten().unwrap_or(newest);
+    if newest == 0 {
+        let message = format!("subcluster {subcluster} has no revision to wait for");
+        return Err(Error::refused(message, []));
+    }
+    if revision > newest {
+        return Err(Error::refused(
+            format!("revision {revision} of {subcluster} does not exist (the latest is {newest})"),
+            [],
+        ));
+    }
+    Ok(revision)
+}
+
+/// Parses a revision number. Returns `None` for HEAD.
+///
+/// # Errors
+/// [`Error::Usage`] if the text is neither.
+pub fn parse_revision(text: &str) -> Result<Option<u64>, Error> {
+    if text.eq_ignore_ascii_case("HEAD") {
+        return Ok(None);
+    }
+    let invalid =
+        |_| Error::usage(format!("invalid revision {text:?}: expected a number or HEAD"), []);
+    text.trim_start_matches('r').parse().map(Some).map_err(invalid)
+}
+
+/// Implements `eccfg nodes wait`.
+///
+/// # Errors
+/// Same as [`run`].
+pub fn wait_for_nodes(
+    session: &Session,
+    options: &WaitOptions,
+    printer: &mut Printer,
+) -> Result<(), Error> {
+    let (mut remote, _) = session.connect_to_any(LoginAs::Reader)?;
+    let subcluster = session.subcluster_or_own(options.cluster.as_deref())?;
+    let change = AwaitedChange::resolve(&mut remote, subcluster, options.revision.as_deref())?;
+    printer.set_result(change.result());
+    let nodes = Waiter::new(session, remote, Goal::Running, options.timeout).wait(&change)?;
+
+    let AwaitedChange { subcluster, revision, .. } = change;
+    let skipped = nodes.held.count + nodes.offline.count;
+    session.output.info(match (nodes.running, skipped) {
+        (1, 0) => format!("The only node of {subcluster} is running revision {revision}."),
+        (running, 0) => {
+            format!("All {running} nodes of {subcluster} are running revision {revision}.")
+        }
+        (running, _) => format!(
+            "Revision {revision} is running on {running} of {} nodes of {subcluster}.",
+            running + skipped
+        ),
+    });
+    print_exceptions(session, &nodes);
+    Ok(())
+}
+
 /// Implements `eccfg rollout wait`.
 ///
 /// # Errors
@@ -166,7 +253,7 @@ pub fn run(
     change: &AwaitedChange,
     timeout: u64,
 ) -> Result<(), Error> {
-    let mut waiter = Waiter::new(session, remote, timeout);
+    let mut waiter = Waiter::new(session, remote, Goal::Stable, timeout);
     let nodes = waiter.wait(change)?;
     let Some(revision) = change.global else {
         print_success(session, change, &nodes);
@@ -233,7 +320,7 @@ pub fn wait_for_commit(
         return Ok(());
     }
 
-    let mut waiter = Waiter::new(session, remote, options.timeout);
+    let mut waiter = Waiter::new(session, remote, Goal::Stable, options.timeout);
     let global = revisions.iter().find(|(name, _)| name == GLOBAL).map(|(_, revision)| *revision);
     let change = |(subcluster, revision): &(String, u64)| AwaitedChange {
         subcluster: subcluster.clone(),
@@ -267,6 +354,11 @@ fn print_success(session: &Session, change: &AwaitedChange, nodes: &NodeTally) {
     session
         .output
         .info(format_args!("Rollout of {name} is complete ({running} of {running} nodes)."));
+    print_exceptions(session, nodes);
+}
+
+/// Names the nodes that a successful wait has skipped, and those that need a restart.
+fn print_exceptions(session: &Session, nodes: &NodeTally) {
     for (state, nodes) in [("held", &nodes.held), ("offline", &nodes.offline)] {
         if nodes.count > 0 {
             session.output.info(format_args!("Skipped because {state}: {}", names(nodes)));
@@ -303,6 +395,7 @@ fn error_about(summary: &str, nodes: &NodeSample) -> Error {
 struct Waiter<'a> {
     session: &'a Session,
     remote: Remote,
+    goal: Goal,
     start: Instant,
     timeout: Duration,
     /// Since when some member has been silent.
@@ -314,10 +407,11 @@ struct Waiter<'a> {
 }
 
 impl<'a> Waiter<'a> {
-    fn new(session: &'a Session, remote: Remote, timeout: u64) -> Self {
+    fn new(session: &'a Session, remote: Remote, goal: Goal, timeout: u64) -> Self {
         Self {
             session,
             remote,
+            goal,
             start: Instant::now(),
             timeout: Duration::from_secs(timeout),
             silent_since: None,
@@ -367,7 +461,7 @@ impl<'a> Waiter<'a> {
         if status.revision == Some(change.revision) {
             self.gate_warning = gates::warning(&status).or(self.gate_warning.take());
         }
-        if !change.is_stable(&status) {
+        if self.goal == Goal::Stable && !change.is_stable(&status) {
             self.show_rollout(change, &status, display, has_timed_out)?;
             return Ok(None);
         }
@@ -419,7 +513,7 @@ impl<'a> Waiter<'a> {
         Ok(())
     }
 
-    /// Returns the nodes if all of them run the stable change, or `None` to keep waiting.
+    /// Returns the nodes if all of them run the change, or `None` to keep waiting.
     fn poll_nodes(
         &mut self,
         change: &AwaitedChange,
@@ -451,8 +545,9 @@ impl<'a> Waiter<'a> {
             return Ok(None);
         }
 
+        let awaits_first_node = self.goal == Goal::Running && list.rows.is_empty();
         // A member that is silent may be the only one that knows any nodes.
-        let is_unknown = expected == 0 && !list.silent.is_empty();
+        let is_unknown = expected == 0 && (awaits_first_node || !list.silent.is_empty());
         if is_unknown && has_timed_out {
             warn_unresponsive_members(self.session, &list.silent);
             return Err(Error::refused(format!("timed out: no node has reported {name}"), []));
