@@ -4,6 +4,7 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use ecconfigd_base::message::Label;
+use ecconfigd_base::service_files::SHARED;
 use ecconfigd_base::time::WorkTimer;
 use ecconfigd_git::diff::PatchEntry;
 use ecconfigd_git::object_header::ObjectHeader;
@@ -155,9 +156,10 @@ impl LiveChange<'_> {
         findings.add(self.check_private_keys(&changed)?);
         let name = self.subcluster.name().as_str();
         let policy = self.settings.validation.of(name);
-        if let Some(cluster) = self.cluster.filter(|_| !is_global && !policy.is_off()) {
+        let mut paths = Vec::from_iter(changed.iter().map(|entry| self.working_copy_path(entry)));
+        paths.retain(|path| path.split('/').next() == Some(SHARED));
+        if let Some(cluster) = self.cluster.filter(|_| !paths.is_empty() && !policy.is_off()) {
             let files = SiteFiles::list(Some(new), None, &self.store.checks.analyses)?;
-            let paths = Vec::from_iter(changed.iter().map(|entry| self.working_copy_path(entry)));
             let nodes = || cluster.reported_profiles(name).into_values().flatten().collect();
             let diagnostics = replaced_shared_files(files.paths(), &paths, nodes, policy);
             findings.add(Findings::new(&Report { diagnostics }, &files));
