@@ -205,7 +205,7 @@ pub fn resolve_name(claims: &[MachineClaim<'_>]) -> Option<(NodeVerdict, Vec<usi
 #[cfg(test)]
 mod tests {
     use NodeState::*;
-    use ecconfigd_api::{HandledAssignment, NodeFailure, NodeRevision, NumberedCommit};
+    use ecconfigd_api::{HandledAssignment, NodeFailure, NumberedCommit};
     use ecconfigd_git::protocol::Id;
     use proptest::prelude::*;
 

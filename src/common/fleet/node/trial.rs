@@ -104,7 +104,9 @@ impl NodeMemory {
             }
             let is_confirmed =
                 |snapshot: &TreeSnapshot| snapshot.is_confirmed && snapshot.tree.is_same(tree);
-            let is_proven = self.snapshots.iter().any(is_confirmed);
+            // Files that worked last month may fail today, so a candidate is watched even if it returns to them.
+            let is_candidate = self.is_assigned(tree) && tree.release != self.assignment.stable;
+            let is_proven = !is_candidate && self.snapshots.iter().any(is_confirmed);
             self.phase = if is_proven { Phase::Idle } else { Phase::Watching { downs: 0 } };
             return;
         }

@@ -2,7 +2,7 @@
 
 use ecconfigd_api::{AssignedSettings, Assignment, Obstacle, UpdateMethod};
 use ecconfigd_fleet::node::{
-    AssignedFiles, BuildAbility, MailServerControl, NodeAction, NodeFacts, NodeTree,
+    AssignedFiles, BuildAbility, MailServerControl, NodeAction, NodeFacts, NodeTree, TrialOutcome,
 };
 
 use crate::agent::{Orders, World};
@@ -92,6 +92,22 @@ fn undo_needs_no_disk_space_because_a_snapshot_has_its_files() {
     let facts = NodeFacts { build: BuildAbility::Impossible, ..node.facts() };
     let undo = NodeTree { release: release(2), ..Files::of(0).tree() };
     assert_eq!(node.world.memory.next(&facts, 0), NodeAction::Try(undo));
+}
+
+#[test]
+fn candidate_that_returns_to_confirmed_files_is_watched() {
+    let mut node = Node::watching();
+    let orders = Orders { assigned: 2, stable: 1, ..Orders::default() };
+    node.receive(orders.assignment(), AssignedFiles { release: Some(id(0)), ..orders.files() });
+    let facts = node.facts();
+    let NodeAction::Try(tree) = node.world.memory.next(&facts, 0) else { panic!("no trial") };
+    let trial = node.world.memory.begin_trial(tree);
+    node.world.memory.end_trial(trial, TrialOutcome::Passed, &facts, 0);
+    for now in [30_000, 60_000, 90_000] {
+        node.world.memory.record_health(false, now);
+    }
+    let action = node.world.memory.next(&NodeFacts { live: tree, ..facts }, 90_000);
+    assert_eq!(action, NodeAction::Try(Files::of(1).tree()));
 }
 
 #[test]
