@@ -189,7 +189,7 @@ pub(super) fn start(
     draft.state.end_rollout(RolloutOutcome::Replaced, now);
     // Restarting all mail servers together interrupts the mail, which only an undo is worth.
     draft.state.may_restart =
-        !is_direct || draft.pending(candidate).iter().any(|change| change.is_undo);
+        !is_direct || draft.pending(candidate).iter().all(|change| change.is_undo);
     draft.state.rollout = Some(Rollout {
         candidate,
         is_direct,
