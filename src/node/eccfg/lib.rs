@@ -164,7 +164,7 @@ fn print_outcome(completion: &Completion, printer: &mut Printer) -> ExitCode {
             }
         }
         Completion::HeldBack => {
-            let text = "the change was committed, but will not roll out until the stop ends";
+            let text = "the change was committed, but waits in each stopped subcluster until its stop ends";
             print::warning(Message::new(text).notes(exit_status_note(code)));
         }
     }

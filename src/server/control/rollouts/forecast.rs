@@ -138,6 +138,7 @@ impl ReleasesBefore {
             };
             let released = before.state.released();
             if released == before.newest && state.released() == newest {
+                notice.released.push(name);
                 continue;
             }
             let question = Question { name: &name, change, released, newest, is_blocked: false };

@@ -27,6 +27,8 @@ pub(crate) struct RolloutNotice {
     /// Labeled lines that follow the last headline.
     details: Vec<String>,
     hints: Vec<String>,
+    /// The subclusters whose nodes get the change alone, on their next pull.
+    pub(super) released: Vec<String>,
     /// The earlier changes that go out with this one or before it.
     pub(crate) includes: Vec<IncludedRevision>,
     /// What holds the change back in each subcluster, such as `the freeze of west`.
@@ -48,6 +50,9 @@ impl RolloutNotice {
             && change.is_some_and(|change| change.is_urgent)
         {
             self.obstacles.push(format!("the rollout of {ahead} in {name}"));
+        }
+        if is_alone && change.is_some() && !self.is_scheduled {
+            self.released.push(name.clone());
         }
         if is_alone || self.is_scheduled && (will_have_ended || change.is_none()) {
             return;
@@ -216,7 +221,11 @@ impl RolloutNotice {
 
     /// `None` if there is nothing to add to the revision number.
     pub(crate) fn text(&self) -> Option<String> {
-        let lines = [&self.headlines, &self.details, &self.hints].into_iter().flatten();
+        // A change to `global` that waits in one subcluster goes out in the others.
+        let released = Vec::from_iter(self.released.iter().take(MAX_LINES).map(|name| {
+            Label::Note.line(format!("the nodes of {name} get the change on their next pull"))
+        }));
+        let lines = [&self.headlines, &self.details, &released, &self.hints].into_iter().flatten();
         // Reasons come from nodes and subjects from commits, so a line break in either could inject a hint.
         let printed = lines.map(|line| format!("{}\n", printable(line.as_bytes())));
         (!self.headlines.is_empty()).then(|| printed.collect())
