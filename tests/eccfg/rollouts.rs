@@ -341,7 +341,9 @@ fn aborted_change_can_be_retried() {
     let site = Site::new("bake = 0");
     site.nodes[2].commit_file("a.conf", "second\n");
     site.pull(0);
-    assert!(site.nodes[1].ok("rollout pause 3").contains("is paused in wave 2 of 2"));
+    let printed = text(&site.nodes[1].run("rollout pause 3"));
+    assert!(printed.contains("is paused in wave 2 of 2"), "{printed}");
+    assert!(printed.contains("will still load it\n  mta2, mta3\n"), "{printed}");
     assert!(site.nodes[1].ok("rollout abort").contains("aborted by admin"));
     site.pull_all();
     assert_eq!(site.files(), ["first"; 3], "the committing node reverts too");

@@ -39,7 +39,8 @@ pub enum RolloutCommand {
     },
     /// Pause the rollout.
     ///
-    /// No more nodes get the release, and later commits wait. A failure still stops the rollout.
+    /// No more nodes are assigned the release, and later commits wait. Nodes that are already assigned it still load it,
+    /// and without waves those are all nodes. To prevent that, use abort. A failure still stops the rollout.
     #[command(after_help = examples(&["eccfg rollout pause"]))]
     Pause(RolloutTarget),
     /// Resume a paused rollout.

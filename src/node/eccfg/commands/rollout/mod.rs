@@ -140,6 +140,16 @@ fn control(
         included_lines(&before).iter().for_each(|line| session.output.info(line));
     }
     session.output.info(describe(session, remote, &after));
+    let updating = after.plan.iter().map(|wave| &wave.updating).filter(|nodes| nodes.count > 0);
+    for nodes in updating.filter(|_| action == RolloutAction::Pause) {
+        session.output.warn(
+            Message::new("nodes that were already assigned the change will still load it")
+                .detail(status::names(nodes))
+                .hint(format!(
+                    "to prevent that, run `eccfg rollout abort --subcluster {subcluster}`"
+                )),
+        );
+    }
     Ok(RolloutResult { changed: !is_repeat, rollout: after })
 }
 
