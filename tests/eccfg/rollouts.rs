@@ -814,6 +814,32 @@ fn undo_of_a_fix_does_not_send_the_stopped_change_to_all_nodes() {
 }
 
 #[test]
+fn undo_of_a_quick_fix_follows_the_waves() {
+    let site = Site::new("bake = 0");
+    site.clone.push_file("a.conf", "wrong\n");
+    site.clone.push_file("a.conf", "fixed\n");
+    succeeds(site.run_while_pulling("rollout wait"));
+    let printed = text(&site.nodes[1].run("undo --dry-run"));
+    assert!(printed.contains("in waves"), "{printed}");
+}
+
+#[test]
+fn undo_of_a_stop_keeps_an_undo_that_was_stopped_with_it() {
+    let site = Site::without_waves();
+    let node = &site.nodes[1];
+    site.clone.push_file("a.conf", "wrong\n");
+    succeeds(site.run_while_pulling("rollout wait"));
+    node.ok("undo --yes");
+    succeeds(site.clone.git(&["pull", "--quiet"]));
+    site.clone.push_file("b.conf", "other\n");
+    node.ok("rollout abort");
+    node.ok("undo --yes");
+    succeeds(site.run_while_pulling("rollout wait"));
+    assert_eq!(site.files(), ["first"; 3]);
+    assert!(!node.conf.join("b.conf").exists());
+}
+
+#[test]
 fn undo_is_urgent_after_a_stopped_change_was_reverted_by_hand() {
     let site = Site::new("bake = 0");
     let node = &site.nodes[1];

@@ -105,8 +105,23 @@ impl ChangeHistory<'_> {
         later.sort_by_key(|change| change.number);
         let reverted = reverted(&later);
         stopped.retain(|change| !change.commits().any(|commit| reverted.contains(&commit)));
+
+        // Undoing the undo of a stable change would bring back what somebody has found wrong, so the others are blamed first.
+        let commits = Vec::from_iter(stopped.iter().flat_map(FoundChange::commits));
+        let mut kept = Vec::new();
+        for record in stopped.iter().filter_map(|change| change.record.as_ref()) {
+            if record.options.reverts.iter().any(|commit| !commits.contains(commit)) {
+                kept.push(record.id());
+                kept.extend(&record.options.reverts);
+            }
+        }
+        let is_kept = |change: &FoundChange| change.commits().any(|commit| kept.contains(&commit));
+        let leaves_stopped_undo = !kept.is_empty() && !stopped.iter().all(is_kept);
+        if leaves_stopped_undo {
+            stopped.retain(|change| !is_kept(change));
+        }
         let ids = stopped.iter().map(|change| change.span.commit).collect();
-        self.select(&stopped, ids, Settings::Keep)
+        Ok(ChangeSelection { leaves_stopped_undo, ..self.select(&stopped, ids, Settings::Keep)? })
     }
 
     /// The changes that have a revision after `base`, newest first.
@@ -178,7 +193,7 @@ impl ChangeHistory<'_> {
         parts.sort_by_key(|part| part.subcluster == GLOBAL);
         ids.truncate(MAX_RECORDED);
         let is_settings_only = self.is_settings_only(&parts)?;
-        Ok(ChangeSelection { parts, is_settings_only, ids })
+        Ok(ChangeSelection { parts, is_settings_only, ids, leaves_stopped_undo: false })
     }
 
     fn is_settings_only(&self, parts: &[SelectedPart]) -> Result<bool, Error> {

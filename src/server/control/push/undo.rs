@@ -93,6 +93,7 @@ pub(super) fn record_undo(
     options: &mut ChangeOptions,
 ) -> Result<(), Error> {
     options.now |= is_urgent_by_default(app, selector, selection)?;
+    options.retry |= selection.leaves_stopped_undo;
     options.reverts.clone_from(&selection.ids);
     Ok(())
 }
@@ -122,6 +123,9 @@ fn is_urgent_by_default(
     if !parts.iter().all(|part| is_stable_everywhere(app, part)) {
         return Ok(true);
     }
+    if leaves_part_of_a_rollout(app, selection)? {
+        return Ok(false);
+    }
 
     // A change without a record has no number, so only its own repository shows whether it is the newest.
     let Some(number) = undone.iter().map(|change| change.number).max() else {
@@ -137,6 +141,26 @@ fn is_urgent_by_default(
     Ok(true)
 }
 
+/// Whether the changes went through the waves together with others, which have never passed a wave without them. Blocks.
+fn leaves_part_of_a_rollout(app: &App, selection: &ChangeSelection) -> Result<bool, Error> {
+    for part in &selection.parts {
+        let Some(first) = part.revisions().last() else { continue };
+        let has_change = |release: Release| release.half(&part.subcluster).revision >= first;
+        for reached in reached_by(app, &part.subcluster) {
+            let record = history(app, &reached).into_iter().find(|record| {
+                record.outcome == Complete && has_change(record.release) && !has_change(record.base)
+            });
+            let Some(record) = record.filter(|record| !record.is_direct) else { continue };
+            for name in [reached.as_str(), GLOBAL] {
+                if remaining_revision(app, selection, &record, name)?.is_some() {
+                    return Ok(true);
+                }
+            }
+        }
+    }
+    Ok(false)
+}
+
 /// A warning if the undo leaves files of a rollout that was stopped or undone, and that have never been stable without
 /// the selected changes. Those may be their fix, also from the other repository. Blocks.
 pub(super) fn returns_to_stopped(
@@ -147,8 +171,11 @@ pub(super) fn returns_to_stopped(
         let Some(first) = part.revisions().last() else { continue };
         let is_earlier = |release: Release| release.half(&part.subcluster).revision < first;
         for reached in reached_by(app, &part.subcluster) {
+            let still_stopped = local_status(app, &reached).stop.map(|stop| stop.release);
             for record in history(app, &reached) {
                 match record.outcome {
+                    // What the undo leaves of it stays stopped.
+                    _ if still_stopped == Some(record.release) => continue,
                     Complete if is_earlier(record.release) => break,
                     Stopped | Aborted | Undone if is_earlier(record.base) => {}
                     _ => continue,
