@@ -16,6 +16,8 @@ mod setup;
 mod subcluster;
 mod watch;
 
+use std::path::Path;
+
 use ecconfigd_agent::report_end_of_conflict;
 
 use ecconfigd_base::package_switch::SwitchStep;
@@ -152,8 +154,10 @@ fn try_in_clone(
 fn ensure_outside_clone(session: &Session, command: &EccfgCommand) -> Result<(), Error> {
     let uses_edits = command.requirement() == Requirement::WorkingCopy
         && !matches!(command, EccfgCommand::Pull(_) | EccfgCommand::Put(_));
+    // A working copy's own `global` is a git checkout too.
+    let is_own = |root: &Path| session.paths().is_ok_and(|paths| root.starts_with(paths.tree));
     match uses_edits.then(|| check::clone_of_caller(session)).flatten() {
-        Some(clone) if clone.subcluster().is_some() => Err(Error::usage(
+        Some(clone) if clone.subcluster().is_some() && !is_own(&clone.root) => Err(Error::usage(
             format!("{} is a git clone, not a working copy of eccfg", clone.root.display()),
             [
                 "to deploy its files, use `git commit` and `git push`",
