@@ -379,3 +379,44 @@ fn key_grants_access_only_to_its_nodes_subcluster() {
     machine.ok("pull --auto");
     assert!(machine.has("north"), "the shared password still grants access to everything");
 }
+
+#[test]
+fn nodes_files_cannot_send_a_persons_command_to_another_subcluster() {
+    let server = Server::start_without_validation();
+    let machine = Machine::named(&server, "mta1");
+    machine.ok("subcluster copy --with-history default west");
+    server.git().clone_of("west").push_file("west.conf", "west\n");
+    machine.ok(&format!("relocate {}", machine.server));
+    let refuses = |line: &str| {
+        let printed = machine.fails(1, line);
+        assert!(printed.contains("set up for subcluster default, not west"), "{line}: {printed}");
+    };
+    let redirect = |repository: &str| {
+        let generations = machine.etc(&format!(".eccfg/conf/{repository}/worktrees"));
+        for generation in fs::read_dir(generations).unwrap() {
+            fs::write(generation.unwrap().path().join("subcluster"), "west\n").unwrap();
+        }
+    };
+
+    redirect("global.git");
+    machine.commit_file("global/shared.conf", "shared\n");
+    assert_eq!(server.revision("global"), 2);
+
+    machine.write_etc("cluster.boot", "cluster_name=west\nnode_name=mta1\n");
+    refuses("pull");
+    refuses("pull --dry-run");
+    redirect("subcluster.git");
+    machine.write("mine.conf", "mine\n");
+    for line in ["commit --add-all -m Mine", "rollback --yes 1", "rollout abort", "diff --server"] {
+        refuses(line);
+    }
+    assert_eq!(server.revision("west"), 2);
+    assert!(
+        !machine.git(".", &["cat-file", "--batch-all-objects", "--batch"]).contains("west.conf")
+    );
+
+    machine.write_etc("cluster.boot", "cluster_name=default\nnode_name=mta1\n");
+    machine.ok("pull");
+    machine.ok("commit --add-all -m Mine");
+    assert_eq!(server.revision("default"), 2);
+}

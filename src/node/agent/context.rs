@@ -6,7 +6,7 @@ use std::{fs, io};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_client::{Credentials, RedactedReport, Remote, TransferProgress};
 use ecconfigd_momentum::{Address, ClusterBoot};
-use ecconfigd_worktree::{WorkingCopy, WorkingCopyPaths};
+use ecconfigd_worktree::{Checkout, WorkingCopy, WorkingCopyPaths};
 use rustls::ClientConfig;
 
 use super::node::environment::NodeEnvironment;
@@ -58,6 +58,9 @@ pub trait AgentHost {
         login: Login,
         request: &mut dyn FnMut(&mut Remote) -> Result<(), Error>,
     ) -> Result<Remote, Error>;
+
+    /// Fails if the credentials in use must not fetch this checkout's subcluster.
+    fn authorize_checkout(&self, checkout: &Checkout) -> Result<(), Error>;
 
     /// Whether the connections of [`Self::with_failover`] log in with the node's key.
     fn has_node_login(&self) -> bool;
@@ -176,6 +179,10 @@ pub(crate) mod tests {
             _: Login,
             _: &mut dyn FnMut(&mut Remote) -> Result<(), Error>,
         ) -> Result<Remote, Error> {
+            unreachable!()
+        }
+
+        fn authorize_checkout(&self, _: &Checkout) -> Result<(), Error> {
             unreachable!()
         }
 

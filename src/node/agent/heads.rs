@@ -122,6 +122,7 @@ pub fn fetch_commit(
     checkout: &Checkout,
     commit: Oid,
 ) -> Result<(), Error> {
+    context.host.authorize_checkout(checkout)?;
     if checkout.repository.find_commit(commit).is_ok() {
         return Ok(());
     }

@@ -4,7 +4,7 @@ use ecconfigd_agent::{AgentEvent, AgentHost, Error, Login};
 use ecconfigd_api::output::FilesResult;
 use ecconfigd_client::{Credentials, PasswordSource, RedactedReport, Remote, TransferProgress};
 use ecconfigd_momentum::Address;
-use ecconfigd_worktree::{WorkingCopy, WorkingCopyPaths};
+use ecconfigd_worktree::{Checkout, WorkingCopy, WorkingCopyPaths};
 use rustls::ClientConfig;
 
 use crate::connection::best_effort::try_report;
@@ -50,6 +50,10 @@ impl AgentHost for Session {
         let (remote, ()) =
             Session::with_failover(self, servers, login, |remote| Ok(request(remote)?))?;
         Ok(remote)
+    }
+
+    fn authorize_checkout(&self, checkout: &Checkout) -> Result<(), Error> {
+        Ok(Session::authorize_checkout(self, checkout)?)
     }
 
     fn has_node_login(&self) -> bool {

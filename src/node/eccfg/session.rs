@@ -128,6 +128,14 @@ impl Session {
         Ok(paths)
     }
 
+    /// Whether [`Self::paths`] are those of the node's own working copy.
+    pub fn uses_node_files(&self) -> Result<bool, Error> {
+        let paths = self.paths()?;
+        Ok(self.user.is_none()
+            && (!paths.is_explicit
+                || paths.tree == WorkingCopyPaths::of(&self.layout.working_copy())?.tree))
+    }
+
     /// Parses the node's cluster.boot, if it exists.
     pub fn cluster_boot(&self) -> Result<Option<ClusterBoot>, Error> {
         Ok(self.agent().cluster_boot()?)

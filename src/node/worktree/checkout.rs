@@ -88,9 +88,10 @@ impl Checkout {
             .map_err(|_| Error::damaged(&directory, "is not a git repository"))?;
         let configured = repository.config().and_then(|config| config.get_string(SUBCLUSTER_KEY));
         // The generation wins, because it is swapped with the tree. After a switch, the configuration follows later.
-        let subcluster = match generation.subcluster(&directory) {
-            Some(subcluster) => subcluster,
-            None => {
+        let subcluster = match (location, generation.subcluster(&directory)) {
+            (CheckoutLocation::GlobalDirectory, _) => GLOBAL.to_owned(),
+            (CheckoutLocation::Root, Some(subcluster)) => subcluster,
+            (CheckoutLocation::Root, None) => {
                 configured.map_err(|_| Error::damaged(&directory, "does not name a subcluster"))?
             }
         };

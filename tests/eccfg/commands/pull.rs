@@ -383,6 +383,7 @@ fn node_switches_to_the_subcluster_in_cluster_boot() {
     machine.write_etc("cluster.boot", "cluster_name=west\n");
     assert!(machine.fails(1, "pull").contains("west"), "it does not exist yet");
     machine.ok("subcluster copy --with-history default west");
+    machine.ok("register");
     // The subclusters share their history at first, and then diverge.
     machine.ok("pull");
     assert!(machine.ok("info").contains("Subcluster: west\n"));
@@ -393,6 +394,7 @@ fn node_switches_to_the_subcluster_in_cluster_boot() {
     machine.ok("commit -m Mine default/common.conf");
     assert_eq!((server.revision("west"), server.revision("default")), (3, 2));
     machine.write_etc("cluster.boot", "cluster_name=default\n");
+    machine.ok("register");
     let printed = machine.ok("pull");
     assert!(
         printed.contains("A    default.conf\n") && printed.contains("D    west.conf\n"),
@@ -414,9 +416,11 @@ fn switching_subclusters_preserves_local_changes() {
     server.git().clone_of("west").push_file("default/common.conf", "west\n");
     machine.write("default/common.conf", "mine\n");
     machine.write_etc("cluster.boot", "cluster_name=west\n");
+    machine.ok("register");
     assert!(machine.fails(1, "pull").contains("C    default/common.conf"));
     assert!(machine.ok("info").contains("Subcluster: default\n"));
     machine.write_etc("cluster.boot", "cluster_name=default\n");
+    machine.ok("register");
     server.git().clone_of("default").push_file("new.conf", "new\n");
     machine.ok("pull");
     assert_eq!(

@@ -1,4 +1,4 @@
-//! Root's list of the servers that may receive a person's password or token on a node.
+//! Root's list of the servers that may receive a person's password or token on a node, and the node's subcluster.
 //!
 //! The node's own trust store cannot serve: the service user writes it, and so can whoever breaks into the mail server.
 
@@ -21,6 +21,7 @@ use crate::{Error, LocalError};
 const MEMBERS: &str = "# members:";
 const ADDRESS: &str = "# address:";
 const OWN_KEY: &str = "# own key:";
+const SUBCLUSTER: &str = "# subcluster:";
 
 /// The content of [`Layout::root_trust`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,13 +35,26 @@ pub struct RootTrust {
     /// A trusted key whose private half this host has had. A certificate proves nothing, because the service user can
     /// create one on any node.
     own_key: Option<KeyId>,
+    /// The subcluster that root has set up the node for. It must have no white space, which could add a line or a CA.
+    pub subcluster: Option<String>,
 }
 
 impl RootTrust {
     /// Trusts only the local server, because a host that root has never set up as a node knows no other.
     pub const fn empty() -> Self {
         let verified = TrustStore::empty();
-        Self { verified, addresses: Vec::new(), members: String::new(), own_key: None }
+        Self {
+            verified,
+            addresses: Vec::new(),
+            members: String::new(),
+            own_key: None,
+            subcluster: None,
+        }
+    }
+
+    /// Keeps only the subcluster.
+    pub fn without_servers(&self) -> Self {
+        Self { subcluster: self.subcluster.clone(), ..Self::empty() }
     }
 
     /// Loads the file, which may be missing.
@@ -61,6 +75,7 @@ impl RootTrust {
             addresses: values(ADDRESS).filter_map(|value| value.trim().parse().ok()).collect(),
             members: values(MEMBERS).map(str::trim).collect(),
             own_key: values(OWN_KEY).find_map(|value| value.trim().parse().ok()),
+            subcluster: values(SUBCLUSTER).next().map(|value| value.trim().to_owned()),
         })
     }
 
@@ -155,6 +170,7 @@ impl RootTrust {
         let mut text = format!("{MEMBERS} {}\n", self.members);
         text.extend(self.addresses.iter().map(|address| format!("{ADDRESS} {address}\n")));
         text.extend(own_key.or(self.own_key).map(|key| format!("{OWN_KEY} {key}\n")));
+        text.extend(self.subcluster.iter().map(|name| format!("{SUBCLUSTER} {name}\n")));
         text += &match &self.verified {
             TrustStore::Keys(pins) => to_text(pins),
             TrustStore::Authorities(pem) => format!("{pem}\n"),

@@ -2,6 +2,7 @@
 
 pub mod best_effort;
 mod failover;
+mod subcluster;
 pub mod trust;
 
 use std::cell::Cell;
@@ -53,7 +54,10 @@ impl Session {
         login: LoginAs,
     ) -> Result<Remote, Error> {
         let servers = self.servers(Some(working_copy))?;
-        let request = |remote: &mut Remote| Ok(remote.branch(&checkout.subcluster, BOOT)?);
+        let request = |remote: &mut Remote| {
+            self.authorize_checkout(working_copy.own_checkout())?;
+            Ok(remote.branch(&checkout.subcluster, BOOT)?)
+        };
         let (remote, _) = self.with_failover(&servers, login, request)?;
         Ok(remote)
     }
@@ -83,7 +87,7 @@ impl Session {
                     ],
                 ))
             }
-            None => Ok(self.working_copy_for_names()?.own_checkout().subcluster.clone()),
+            None => self.chosen_subcluster(self.working_copy_for_names()?.own_checkout()),
         }
     }
 

@@ -199,7 +199,7 @@ fn add_server(
     if is_pinned && session.user.is_none() {
         // An empty list accepts the local certificate at any address, and the service user can have pinned that.
         let root = RootTrust::load(&session.layout)?;
-        is_pinned = root != RootTrust::empty()
+        is_pinned = root != root.without_servers()
             && root.allows(server)
             && trusted_as(server, session.personal_trust()?)?.is_some();
     }

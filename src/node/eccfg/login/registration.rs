@@ -73,12 +73,13 @@ impl Registration {
     pub fn submit(&self, session: &Session, remote: &mut Remote) -> Result<(), Error> {
         let boot = session.cluster_boot()?;
         let subcluster = self.subcluster.clone().or(boot.map(|boot| boot.cluster_name));
-        let subcluster = subcluster.map(|name| format!("subcluster={}", percent_encode(&name)));
+        let place = subcluster.iter().map(|name| format!("subcluster={}", percent_encode(name)));
         let replaces = self.replaces.as_ref().map(|id| format!("replaces={}", percent_encode(id)));
-        let query: Vec<String> = subcluster.into_iter().chain(replaces).collect();
+        let query: Vec<String> = place.chain(replaces).collect();
         let path = format!("/nodes/{}/key?{}", percent_encode(&self.name), query.join("&"));
         remote.call::<Done>(Method::PUT, &path)?;
-        Ok(NodeIdentity::confirm(&session.layout)?)
+        NodeIdentity::confirm(&session.layout)?;
+        subcluster.map_or(Ok(()), |name| session.pin_subcluster(&name))
     }
 
     /// Like [`Self::submit`], but replaces any key that is registered under the name.

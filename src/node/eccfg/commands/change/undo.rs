@@ -142,7 +142,7 @@ fn subcluster(session: &Session, is_global: bool) -> Result<String, Error> {
     }
     match session.working_copy_for_names() {
         Ok(own) if session.options.subcluster.is_none() => {
-            Ok(own.locate(&own.paths.scope).0.subcluster.clone())
+            session.chosen_subcluster(own.locate(&own.paths.scope).0)
         }
         _ => session.subcluster_or_own(None),
     }

@@ -65,7 +65,7 @@ pub fn run(
         files,
         &mut result.local.changed,
     )?;
-    let registration = prepare_registration(session, &session.paths()?, &options.enrollment)?;
+    let registration = prepare_registration(session, &options.enrollment)?;
     let enrollment = Enrollment::begin(session, server, chosen, registration)?;
     set_up_node(session, options, &paths, &subcluster, enrollment, result)
 }
@@ -83,6 +83,7 @@ fn set_up_node(
     let origin = format!("https://{}", enrollment.remote.address());
     // Another eccfg may have bootstrapped while this one waited for the lock.
     ensure_no_working_copy(paths)?;
+    session.pin_subcluster(subcluster)?;
     let mut working_copy = WorkingCopy::create(&lock, paths, subcluster, &origin)?;
     lock::recover(session.agent(), &lock, &mut working_copy)?;
 

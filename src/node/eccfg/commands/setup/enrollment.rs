@@ -2,7 +2,6 @@
 
 use ecconfigd_client::{Credentials, PasswordSource, Remote};
 use ecconfigd_momentum::Address;
-use ecconfigd_worktree::WorkingCopyPaths;
 
 use super::register;
 use crate::Error;
@@ -80,12 +79,11 @@ impl<'a> Enrollment<'a> {
 /// Prepares to register the node, unless `--wc` names a different working copy. Logs in with the token, if any.
 pub fn prepare_registration(
     session: &mut Session,
-    paths: &WorkingCopyPaths,
     options: &EnrollmentOptions,
 ) -> Result<Option<Registration>, Error> {
     let token = token(options.token.as_deref())?;
     let is_wanted = token.is_some() || options.node_name.is_some();
-    if paths.tree != WorkingCopyPaths::of(&session.layout.working_copy())?.tree {
+    if !session.uses_node_files()? {
         return if is_wanted {
             Err(Error::usage(
                 "--token and --node-name apply only to the node's own working copy",

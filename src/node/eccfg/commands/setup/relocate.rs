@@ -7,7 +7,7 @@ use ecconfigd_api::output::ChangeFlag;
 use ecconfigd_base::message::Message;
 use ecconfigd_client as client;
 use ecconfigd_client::Remote;
-use ecconfigd_client::trust::{KnownMembers, RootTrust, TrustStore};
+use ecconfigd_client::trust::{KnownMembers, TrustStore};
 use ecconfigd_momentum::{Address, RepoSource};
 use ecconfigd_worktree::{BOOT, WorkingCopy, WorkingCopyLock};
 
@@ -43,7 +43,7 @@ pub fn run(
     KnownMembers::default().save(&session.layout)?;
     verified.save(&session.layout)?;
     session.update_root_trust(|root| {
-        *root = RootTrust::empty();
+        *root = root.without_servers();
         root.add(&server, verified);
     })?;
     working_copy.set_server(&lock, &format!("https://{server}"))?;

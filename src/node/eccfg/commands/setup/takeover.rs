@@ -108,7 +108,7 @@ fn convert(
     }
     let chosen = session.cluster_boot()?.is_none().then_some(&*subcluster);
     trust_server(session, &server, &options.enrollment.verification, files, &mut result.changed)?;
-    let registration = prepare_registration(session, &session.paths()?, &options.enrollment)?;
+    let registration = prepare_registration(session, &options.enrollment)?;
     let mut enrollment = Enrollment::begin(session, server.clone(), chosen, registration)?;
 
     let lock = WorkingCopyLock::acquire(paths)?;
@@ -116,6 +116,7 @@ fn convert(
     if WorkingCopy::exists_at(paths)? {
         return Ok(());
     }
+    session.pin_subcluster(&subcluster)?;
     let mut working_copy = WorkingCopy::create(
         &lock,
         paths,
