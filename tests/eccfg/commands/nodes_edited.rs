@@ -94,6 +94,7 @@ fn untracked_file_is_drift_if_it_overrides_a_committed_one() {
     for path in ["mta1/policy.lua", "mta1/other.lua", "mta2/policy.lua"] {
         machine.write(path, "return 2\n");
     }
+    machine.write("mta1/.gitignore", "*\n");
     age_last_scan(&machine);
     machine.ok("pull");
     let printed = machine.fails(1, "drift");

@@ -113,7 +113,7 @@ check "the intruder commits to global" at cm1 commit "$WORK/intruder" planted.tx
 
 blocks=$WORK/break-in-$$
 read_blocks security.md "After a break-in"
-check_equal 11 "$(find "$blocks" -type f | wc -l)" "docs/security.md has the expected command blocks"
+check_equal 12 "$(find "$blocks" -type f | wc -l)" "docs/security.md has the expected command blocks"
 read_continuously &
 clients=$!
 
@@ -168,15 +168,24 @@ sed -i "1i XDG_CONFIG_HOME=$laptop_config" "$blocks/08"
 check "the other laptop logs in again" at cm1 block 8 "$new_secret"
 check "it works with the new key" at cm1 on_laptop token list
 check_code 1 "it trusts the stolen key under no name" at cm1 in_host grep -rF "$stolen_pin" "$laptop_config"
-sed -i "s/ 9$/ $(git -C "$WORK/intruder" rev-list --count HEAD)/" "$blocks/09"
-check "review global" at cm1 block 9 "$new_secret" "$new_secret"
+cp "$blocks/09" "$WORK/revoke"
+for host in cm1 cm2 cm3; do
+    sed "s/mta1/$host/" "$WORK/revoke" >"$blocks/09"
+    check "revoke the key of $host's node" at cm1 block 9 "$new_secret"
+done
+sed -i "s/ 9$/ $(git -C "$WORK/intruder" rev-list --count HEAD)/" "$blocks/10"
+check "review global" at cm1 block 10 "$new_secret" "$new_secret"
 check_code 1 "the planted file is gone" at cm1 in_host test -e /opt/msys/ecelerity/etc/conf/global/planted.txt
-check "review the changes" at cm1 block 10 "$new_secret" "$new_secret"
+check "review the changes" at cm1 block 11 "$new_secret" "$new_secret" "$new_secret"
 last_output_has 'of the intruder' >"$WORK/log" || true
 check "the log shows the intruder's commit" test -s "$WORK/log"
 at cm1 in_host cat /opt/msys/ecelerity/etc/.eccfg/key >"$stolen/node.key"
-sed -i 's/mta1/cm1/' "$blocks/11"
-check "replace the node's key" at cm1 block 11 "$new_secret" "$new_secret"
+hidden=/opt/msys/ecelerity/etc/conf/cm1
+check "the intruder has hidden a file" at cm1 sh_in_host "mkdir $hidden && echo '*' >$hidden/.gitignore"
+sed -i 's/mta1/cm1/' "$blocks/12"
+fill_in_fingerprint 12 "$(at cm1 fingerprint)"
+check "rebuild the node" at cm1 block 12 "$new_secret"
+check_code 1 "the hidden file is gone" at cm1 in_host test -e "$hidden"
 check_code 1 "the node's key has changed" [ "$(cat "$stolen/node.key")" = "$(at cm1 in_host cat /opt/msys/ecelerity/etc/.eccfg/key)" ]
 check "cm1's node pulls with the new key" at cm1 pulls
 touch "$WORK/clients-end"

@@ -22,7 +22,7 @@ fingerprint() {
 }
 # Replaces the block's placeholder fingerprint.
 fill_in_fingerprint() { # NUMBER FINGERPRINT
-    sed -i "s/SHA256:AB:CD:…/$2/" "$blocks/0$1"
+    sed -i "s/SHA256:AB:CD:…/$2/" "$blocks/$(printf %02d "$1")"
 }
 set_password() { # ACCOUNT PASSWORD [OPTIONS…]
     local account=$1 word=$2

@@ -146,8 +146,9 @@ fn print_aftermath(output: Output, impact: &RevocationImpact, options: Revocatio
     print_remaining_servers(output, impact);
     if !impact.exposed_nodes.is_empty() {
         output.info(
-            "If the credential was stolen, undo its commits, run `eccfg nodes revoke NODE` for the \
-             nodes that got them, register those again, and then replace the secrets.",
+            "If the credential was stolen, first run `eccfg nodes revoke NODE` for the nodes that \
+             got its commits. Then undo those, rebuild the nodes, and replace the secrets, as \
+             /usr/share/doc/ecconfigd/security.md describes.",
         );
     } else if !impact.secrets.is_empty() {
         output.info("If the credential was stolen, replace the secrets that it could read.");
