@@ -102,11 +102,11 @@ impl NodeMemory {
             if trial.has_strike {
                 self.clear_strike(tree);
             }
-            let is_confirmed =
-                |snapshot: &TreeSnapshot| snapshot.is_confirmed && snapshot.tree.is_same(tree);
-            // Files that worked last month may fail today, so a candidate is watched even if it returns to them.
-            let is_candidate = self.is_assigned(tree) && tree.release != self.assignment.stable;
-            let is_proven = !is_candidate && self.snapshots.iter().any(is_confirmed);
+            // Files that worked last month may fail today, so they are watched if there are newer ones to revert to.
+            let mut confirmed = self.snapshots.iter().filter(|snapshot| snapshot.is_confirmed);
+            let newest = confirmed
+                .find(|snapshot| snapshot.tree.is_same(tree) || self.is_acceptable(snapshot.tree));
+            let is_proven = newest.is_some_and(|snapshot| snapshot.tree.is_same(tree));
             self.phase = if is_proven { Phase::Idle } else { Phase::Watching { downs: 0 } };
             return;
         }

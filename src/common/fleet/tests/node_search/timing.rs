@@ -95,19 +95,30 @@ fn undo_needs_no_disk_space_because_a_snapshot_has_its_files() {
 }
 
 #[test]
-fn candidate_that_returns_to_confirmed_files_is_watched() {
-    let mut node = Node::watching();
-    let orders = Orders { assigned: 2, stable: 1, ..Orders::default() };
-    node.receive(orders.assignment(), AssignedFiles { release: Some(id(0)), ..orders.files() });
-    let facts = node.facts();
-    let NodeAction::Try(tree) = node.world.memory.next(&facts, 0) else { panic!("no trial") };
-    let trial = node.world.memory.begin_trial(tree);
-    node.world.memory.end_trial(trial, TrialOutcome::Passed, &facts, 0);
-    for now in [30_000, 60_000, 90_000] {
-        node.world.memory.record_health(false, now);
+fn return_to_confirmed_files_is_watched_unless_the_newer_ones_are_withdrawn() {
+    let revert = NodeAction::Try(Files::of(1).tree());
+    for (stable, withdrawn, expected) in
+        [(1, None, revert), (2, None, revert), (1, Some(1), NodeAction::Nothing)]
+    {
+        let mut node = Node::watching();
+        let orders = Orders { assigned: 1, stable: 1, ..Orders::default() };
+        node.receive(orders.assignment(), orders.files());
+        node.checks("++");
+
+        let withdrawn = Releases::from_iter(withdrawn);
+        let orders = Orders { assigned: 2, stable, withdrawn, retries: 0 };
+        let files = AssignedFiles { release: Some(id(0)), stable: None };
+        node.receive(orders.assignment(), files);
+        let facts = node.facts();
+        let memory = &mut node.world.memory;
+        let NodeAction::Try(tree) = memory.next(&facts, 0) else { panic!("no trial") };
+        let trial = memory.begin_trial(tree);
+        memory.end_trial(trial, TrialOutcome::Passed, &facts, 0);
+        for now in [30_000, 60_000, 90_000] {
+            memory.record_health(false, now);
+        }
+        assert_eq!(memory.next(&NodeFacts { live: tree, ..facts }, 90_000), expected);
     }
-    let action = node.world.memory.next(&NodeFacts { live: tree, ..facts }, 90_000);
-    assert_eq!(action, NodeAction::Try(Files::of(1).tree()));
 }
 
 #[test]
