@@ -186,10 +186,13 @@ pub(super) fn start(
     let now = draft.input.now;
     let candidate = draft.state.newest;
     let exposed = exposed_nodes(draft);
+    let released = draft.pending(draft.state.released());
+    let mut new = draft.pending(candidate).to_vec();
+    new.retain(|change| !change.is_among(&released));
     draft.state.end_rollout(RolloutOutcome::Replaced, now);
     // Restarting all mail servers together interrupts the mail, which only an undo is worth.
     draft.state.may_restart =
-        !is_direct || draft.pending(candidate).iter().all(|change| change.is_undo);
+        !is_direct || !new.is_empty() && new.iter().all(|change| change.is_undo);
     draft.state.rollout = Some(Rollout {
         candidate,
         is_direct,
