@@ -819,12 +819,14 @@ fn undo_of_a_quick_fix_follows_the_waves() {
     site.clone.push_file("a.conf", "wrong\n");
     site.clone.push_file("a.conf", "fixed\n");
     succeeds(site.run_while_pulling("rollout wait"));
-    let printed = text(&site.nodes[1].run("undo --dry-run"));
-    assert!(printed.contains("in waves"), "{printed}");
+    for command in ["undo --dry-run", "rollback --dry-run 3"] {
+        let printed = text(&site.nodes[1].run(command));
+        assert!(printed.contains("in waves"), "{printed}");
+    }
 }
 
 #[test]
-fn undo_of_a_stop_keeps_an_undo_that_was_stopped_with_it() {
+fn undo_of_a_stop_does_not_revert_an_undo_unasked() {
     let site = Site::without_waves();
     let node = &site.nodes[1];
     site.clone.push_file("a.conf", "wrong\n");
@@ -833,7 +835,10 @@ fn undo_of_a_stop_keeps_an_undo_that_was_stopped_with_it() {
     succeeds(site.clone.git(&["pull", "--quiet"]));
     site.clone.push_file("b.conf", "other\n");
     node.ok("rollout abort");
-    node.ok("undo --yes");
+    assert!(node.fails(1, "undo --yes").contains("revision 4 of default has stopped"));
+    succeeds(node.run("undo --yes 5"));
+    assert!(node.fails(1, "undo --yes").contains("revision 4 of default has stopped"));
+    node.ok("rollout retry");
     succeeds(site.run_while_pulling("rollout wait"));
     assert_eq!(site.files(), ["first"; 3]);
     assert!(!node.conf.join("b.conf").exists());

@@ -12,8 +12,6 @@ pub struct ChangeSelection {
     pub is_settings_only: bool,
     /// What the change that undoes them has to record: the last commit of each part that still exists.
     pub ids: Vec<Id>,
-    /// Whether they were stopped together with an undo. That stays, and needs a retry.
-    pub leaves_stopped_undo: bool,
 }
 
 /// The selected revisions of one repository.

@@ -86,7 +86,8 @@ impl ChangeHistory<'_> {
     /// The changes that a stop holds back, except those that a later change has reverted. Blocks.
     ///
     /// # Errors
-    /// [`Error::Inapplicable`] if the changes cannot be undone as one, or another error if a repository cannot be read.
+    /// [`Error::Inapplicable`] if the changes cannot be undone as one or include an undo, or another error if a
+    /// repository cannot be read.
     pub fn stopped(&self, stop: &RolloutStop) -> Result<ChangeSelection, Error> {
         let own = stop.own_range().map(|range| (stop.subcluster.as_str(), range));
         let global = stop.global_range().map(|range| (GLOBAL, range));
@@ -106,22 +107,29 @@ impl ChangeHistory<'_> {
         let reverted = reverted(&later);
         stopped.retain(|change| !change.commits().any(|commit| reverted.contains(&commit)));
 
-        // Undoing the undo of a stable change would bring back what somebody has found wrong, so the others are blamed first.
+        // Undoing the undo of a stable change brings back what somebody has found wrong, so it has to be named.
         let commits = Vec::from_iter(stopped.iter().flat_map(FoundChange::commits));
-        let mut kept = Vec::new();
-        for record in stopped.iter().filter_map(|change| change.record.as_ref()) {
-            if record.options.reverts.iter().any(|commit| !commits.contains(commit)) {
-                kept.push(record.id());
-                kept.extend(&record.options.reverts);
-            }
-        }
-        let is_kept = |change: &FoundChange| change.commits().any(|commit| kept.contains(&commit));
-        let leaves_stopped_undo = !kept.is_empty() && !stopped.iter().all(is_kept);
-        if leaves_stopped_undo {
-            stopped.retain(|change| !is_kept(change));
+        let undo = stopped.iter().find(|change| {
+            let mut undone = change.record.iter().flat_map(|record| &record.options.reverts);
+            undone.any(|commit| !commits.contains(commit))
+        });
+        if let Some(FoundChange { subcluster, span, .. }) = undo {
+            let revision = span.last;
+            return Err(Error::Inapplicable(
+                Message::new(format!(
+                    "name the change to undo: revision {revision} of {subcluster} has stopped, and is an undo"
+                ))
+                .hint(format!(
+                    "to keep it, undo any failing revision by its number, and run `eccfg rollout retry --subcluster {}`",
+                    stop.subcluster
+                ))
+                .hint(format!(
+                    "to bring back what it has undone, run `eccfg undo --subcluster {subcluster} {revision}`"
+                )),
+            ));
         }
         let ids = stopped.iter().map(|change| change.span.commit).collect();
-        Ok(ChangeSelection { leaves_stopped_undo, ..self.select(&stopped, ids, Settings::Keep)? })
+        self.select(&stopped, ids, Settings::Keep)
     }
 
     /// The changes that have a revision after `base`, newest first.
@@ -193,7 +201,7 @@ impl ChangeHistory<'_> {
         parts.sort_by_key(|part| part.subcluster == GLOBAL);
         ids.truncate(MAX_RECORDED);
         let is_settings_only = self.is_settings_only(&parts)?;
-        Ok(ChangeSelection { parts, is_settings_only, ids, leaves_stopped_undo: false })
+        Ok(ChangeSelection { parts, is_settings_only, ids })
     }
 
     fn is_settings_only(&self, parts: &[SelectedPart]) -> Result<bool, Error> {

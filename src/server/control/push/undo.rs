@@ -93,7 +93,6 @@ pub(super) fn record_undo(
     options: &mut ChangeOptions,
 ) -> Result<(), Error> {
     options.now |= is_urgent_by_default(app, selector, selection)?;
-    options.retry |= selection.leaves_stopped_undo;
     options.reverts.clone_from(&selection.ids);
     Ok(())
 }
@@ -105,7 +104,10 @@ fn is_urgent_by_default(
     selector: &ChangeSelector,
     selection: &ChangeSelection,
 ) -> Result<bool, Error> {
-    if selection.is_settings_only || returns_to_stopped(app, selection)?.is_some() {
+    if selection.is_settings_only
+        || returns_to_stopped(app, selection)?.is_some()
+        || leaves_part_of_a_rollout(app, selection)?
+    {
         return Ok(false);
     }
     if matches!(selector, ChangeSelector::After(_)) {
@@ -122,9 +124,6 @@ fn is_urgent_by_default(
     }
     if !parts.iter().all(|part| is_stable_everywhere(app, part)) {
         return Ok(true);
-    }
-    if leaves_part_of_a_rollout(app, selection)? {
-        return Ok(false);
     }
 
     // A change without a record has no number, so only its own repository shows whether it is the newest.
