@@ -35,6 +35,9 @@ pub const TIMED_OUT: &str = "timed out";
 const NOT_ADVERTISED: &str = "not advertised";
 /// A reserved domain that exists in the DNS. Replies quote the address, so it must not contain the word "relay".
 const OUTSIDE_RECIPIENT: &str = "eccfg-probe@example.net";
+/// Stands in if the mail server refuses that domain for its null MX record, or cannot look it up. Not every mail server
+/// supports an address literal, but none needs the DNS for it.
+const OUTSIDE_LITERAL: &str = "eccfg-probe@[192.0.2.1]";
 /// Each address costs a session, and a node can have hundreds.
 const MAX_RELAY_SOURCES: usize = 4;
 
@@ -250,7 +253,12 @@ impl<'a> Session<'a> {
             });
             let is_sender_accepted = matches!(sender_reply, Ok(Reply { code: 200..300, .. }));
             let reply = if is_sender_accepted {
-                &client.send_address("RCPT TO", Some(to))
+                &client.send_address("RCPT TO", Some(to)).and_then(|reply| {
+                    if *check == ProbeCheck::Relay && reply.is_about_domain() {
+                        return client.send_address("RCPT TO", Some(OUTSIDE_LITERAL));
+                    }
+                    Ok(reply)
+                })
             } else {
                 &*sender_reply
             };
@@ -301,6 +309,11 @@ impl Reply {
             200..300 => Ok(self),
             _ => Err(io::Error::other(self.line)),
         }
+    }
+
+    /// Whether the status is that of an unknown domain (RFC 3463) or of a null MX record (RFC 7505).
+    fn is_about_domain(&self) -> bool {
+        matches!(self.line.split(' ').nth(1), Some("4.1.2" | "5.1.2" | "4.1.10" | "5.1.10"))
     }
 
     /// Reads single bytes, so that nothing that follows the reply to STARTTLS is taken for encrypted data.
@@ -717,6 +730,11 @@ mod tests {
         assert_eq!(outcome("450 later"), Some(CheckOutcome::NotTested("450 later".into())));
         assert_eq!(outcome("250"), Some(CheckOutcome::Failed("250".into())));
         assert_eq!(outcome("nonsense"), None);
+        // A rule about the recipient's domain hides neither an open relay nor a closed one.
+        let open = outcome("556 5.1.10 null MX\r\n250");
+        assert_eq!(open, Some(CheckOutcome::Failed("250".into())));
+        let closed = outcome("450 4.1.2 Domain not found\r\n550 relaying denied");
+        assert_eq!(closed, Some(CheckOutcome::Passed));
     }
 
     #[test]
