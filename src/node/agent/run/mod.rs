@@ -305,7 +305,7 @@ impl Run<'_> {
     /// Carries out the actions that the memory chooses, until none is left.
     fn drive(mut self) -> Result<UpdateResult, Error> {
         for _ in 0..MAX_ACTIONS {
-            let was_watching = self.memory.is_watching();
+            let was_watching = self.has_mail_server() && self.memory.is_watching();
             let action = self.memory.next(&self.facts(), moment::since_boot());
             if was_watching && self.memory.is_touched() && !self.memory.is_settled() {
                 let output = vec!["the mail server has come back with edited files".into()];
