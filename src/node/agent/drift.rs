@@ -14,7 +14,7 @@ use ecconfigd_fleet::node::NodeMemory;
 use ecconfigd_git::diff::Diff;
 use ecconfigd_momentum::include_path::{IncludeTarget, WORKING_COPY};
 use ecconfigd_validation::{EDITS_FILE, drifted_options};
-use ecconfigd_worktree::{LocalChange, WorkingCopy, WorkingCopyLock};
+use ecconfigd_worktree::{LocalChange, WorkingCopy, WorkingCopyLock, WorkingCopyPaths};
 use git2::{ObjectType, Oid, TreeEntry};
 
 use super::redaction::load_redactor;
@@ -253,14 +253,14 @@ pub fn restore_files(
     let undone: Vec<Result<(), Error>> = undone.collect();
     // A lasting failure must not reload the mail server at every pull.
     if undone.iter().any(Result::is_ok) {
-        record_discarded_edits(&working_copy, &lock);
+        record_write(&working_copy.paths, &lock);
     }
     undone.into_iter().collect()
 }
 
-/// Has the node load its files once they have no edits, because somebody may have had the mail server load those.
-pub fn record_discarded_edits(working_copy: &WorkingCopy, _lock: &WorkingCopyLock) {
-    AgentState::update_if_possible(&working_copy.paths.state, |record| {
+/// Has the node load its files once they have no edits, because the mail server may be running others.
+pub fn record_write(paths: &WorkingCopyPaths, _lock: &WorkingCopyLock) {
+    AgentState::update_if_possible(&paths.state, |record| {
         record.memory.iter_mut().for_each(NodeMemory::record_write);
     });
 }

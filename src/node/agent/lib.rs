@@ -44,7 +44,7 @@ mod watch;
 
 pub use assignment::{checked_out, commits_of};
 pub use context::{AgentHost, Context, Login};
-pub use drift::{compare_running, expire_scan, record_discarded_edits};
+pub use drift::{compare_running, expire_scan, record_write};
 pub use error::Error;
 pub use event::AgentEvent;
 pub use heads::{fetch_commit, fetch_newest, fetch_upstream, head_release, request_heads};

@@ -8,11 +8,12 @@ use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use ecconfigd_agent::{TREE_VARIABLE, known_name};
+use ecconfigd_agent::{TREE_VARIABLE, known_name, record_write};
 use ecconfigd_base::message::Message;
 use ecconfigd_services::{
     HelperRequest, MAX_REQUEST, ManagedService, ServiceFiles, Step, read_sources,
 };
+use ecconfigd_worktree::WorkingCopyLock;
 
 use crate::Error;
 use crate::session::Session;
@@ -40,6 +41,14 @@ pub fn run(session: &Session, action: &str) -> Result<(), Error> {
             std::env::var_os(TREE_VARIABLE).map_or(session.layout.working_copy(), PathBuf::from);
         let node = known_name(session.agent())?.unwrap_or_default();
         sources = read_sources(&tree, &node, &services).map_err(Error::Refused)?;
+    }
+
+    // An update holds the lock, and knows what it loads. Anybody else may load an edit that no scan will find.
+    if matches!(step, Step::Reload | Step::Restart)
+        && let Ok(paths) = session.paths()
+        && let Ok(Some(lock)) = WorkingCopyLock::try_acquire(&paths)
+    {
+        record_write(&paths, &lock);
     }
 
     let request = HelperRequest { step, sources };

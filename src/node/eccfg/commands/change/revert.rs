@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 
-use ecconfigd_agent::record_discarded_edits;
+use ecconfigd_agent::record_write;
 use ecconfigd_api::output::FilesResult;
 use ecconfigd_base::message::Message;
 use ecconfigd_base::print::printable;
@@ -46,7 +46,7 @@ pub fn run(session: &Session, files: &[PathBuf], result: &mut FilesResult) -> Re
         session.output.info("Nothing to revert");
         return Ok(());
     }
-    record_discarded_edits(&working_copy, &lock);
+    record_write(&working_copy.paths, &lock);
     for change in changes {
         working_copy.editor(&lock).revert(&change)?;
         let path = working_copy.path_of(&change);

@@ -1,6 +1,6 @@
 //! `eccfg register`: creates the key that identifies this node to the servers.
 
-use ecconfigd_agent::{NodeIdentity, configured_name, send_report};
+use ecconfigd_agent::{NodeIdentity, configured_name, record_write, send_report};
 use ecconfigd_api::output::RegisterResult;
 use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_client as client;
@@ -66,6 +66,11 @@ pub fn run(session: &mut Session, options: &RegisterOptions) -> Result<RegisterR
             ));
         }
         registration.submit_replacing(session, &mut remote)?;
+    }
+
+    // The name chooses the node's own files.
+    if registration.former_name.is_some() {
+        record_write(&working_copy.paths, &session.lock_working_copy()?.0);
     }
 
     // The reports of the previous key are gone, and the next poll may be minutes away.
