@@ -174,8 +174,8 @@ fn check_mode(mode: RestoreMode, archive: &ArchiveFormat, host: &str) -> Result<
         ),
         (RestoreMode::Member, None) => reject(
             Message::new("cannot use --member with a backup from a standalone server")
-                .hint("restore it without `--member`")
-                .hint("to add a new server to a cluster, run `eccfg join HOST`"),
+                .hint("if a cluster is running, start this server without the backup, and run `eccfg join HOST`")
+                .hint("if no other server is left, restore it without `--member`"),
         ),
         (RestoreMode::Member, Some(member)) if !is_same_node(&member.name, host) => reject(
             Message::new(format!(

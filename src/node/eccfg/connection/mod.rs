@@ -120,7 +120,8 @@ impl Session {
     }
 
     /// Runs `request` against each server until one succeeds. Returns that connection and the result. An impaired
-    /// server is used only if no healthy one responds.
+    /// server is used only if no healthy one responds. So is a member that has become standalone, because it may run on
+    /// an old disk, and its empty member list would end the trust in the others.
     ///
     /// # Errors
     /// The error from `request` if another server would fail the same way, otherwise all servers' errors.
@@ -159,6 +160,7 @@ impl Session {
             };
             // Waiting for a busy server pays only if no other is left.
             remote.set_waits_while_busy(untried.is_empty());
+            remote.set_expects_cluster(self.knows_as_member(&remote)?);
 
             match run_request(self, &mut remote, &mut request) {
                 Ok(result) => {
@@ -166,6 +168,10 @@ impl Session {
                     return Ok((remote, result));
                 }
                 Err(error) if !error.is_server_specific() => return Err(error),
+                // After a recovery, it must come before the members that are left without a leader.
+                Err(error) if is_standalone(&error) => {
+                    impaired.insert(0, (remote.address().clone(), error.to_string()));
+                }
                 Err(error) => match impairment(&error) {
                     Some(reason) => impaired.push((remote.address().clone(), reason)),
                     None => {
@@ -267,6 +273,11 @@ fn run_request<T>(
 fn impairment(error: &Error) -> Option<String> {
     let Error::Remote(error) = error else { return None };
     error.impairment().map(str::to_owned)
+}
+
+fn is_standalone(error: &Error) -> bool {
+    let Error::Remote(client::Error::Connection(reason)) = error else { return false };
+    matches!(**reason, ConnectionError::Standalone(_))
 }
 
 fn is_transient(error: &Error) -> bool {
