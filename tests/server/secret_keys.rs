@@ -403,6 +403,16 @@ fn lost_keys_are_restored_from_a_copy_and_no_backup_is_replaced_meanwhile() {
     assert!(backup.contains("only copy") && fs::read(&archive).unwrap() == b"earlier", "{backup}");
     assert!(fails(server.ecconfigd(&["verify"], "")).contains("secret-keys is damaged"));
 
+    fs::remove_file(&file).unwrap();
+    let backup = fails(server.ecconfigd(&["backup", archive.to_str().unwrap()], ""));
+    assert!(backup.contains("only copy") && fs::read(&archive).unwrap() == b"earlier", "{backup}");
+    let forced = server.ecconfigd(&["backup", "--force", archive.to_str().unwrap()], "");
+    assert!(forced.status.success(), "{forced:?}");
+    for target in [archive, server.state("")] {
+        let printed = fails(server.ecconfigd(&["verify", target.to_str().unwrap()], ""));
+        assert!(printed.contains("secret-keys lacks the private key"), "{printed}");
+    }
+
     fs::remove_dir_all(server.state("cluster")).unwrap();
     succeeds(server.ecconfigd(&["recover", "--force-new-cluster"], ""));
     fs::write(&file, copy).unwrap();

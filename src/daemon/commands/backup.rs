@@ -60,7 +60,7 @@ pub(crate) fn backup(
         // Read before the cut, which is then no older than a backup that has just finished.
         let previous = previous.filter(|_| !force).map(PreviousBackup::read).transpose()?.flatten();
         let cut = require_cut(args)?;
-        check_secret_keys(layout, file, replaces && !force)?;
+        check_secret_keys(layout, &cut, file, replaces && !force)?;
         let mut buffered = BufWriter::with_capacity(BUFFER, &mut target);
         let report = backup::create(layout, &cut, &mut buffered).map_err(cannot_back_up)?;
         buffered.flush().map_err(Error::Write).map_err(cannot_back_up)?;
@@ -126,8 +126,13 @@ fn act_as_state_owner(layout: &Layout) -> Result<Option<files::ActingAsOwner>, F
 }
 
 /// Reports damaged keys for secrets: as an error if the backup `replaces` an earlier one, and otherwise as a warning.
-fn check_secret_keys(layout: &Layout, file: &Path, replaces: bool) -> Result<(), Failure> {
-    match check_key_file(&layout.secret_keys()) {
+fn check_secret_keys(
+    layout: &Layout,
+    cut: &Cut,
+    file: &Path,
+    replaces: bool,
+) -> Result<(), Failure> {
+    match check_key_file(&layout.secret_keys(), &cut.state.secret_keys) {
         Ok(()) => {}
         Err(problem) if replaces => {
             return Err(Failure::data(
@@ -195,7 +200,7 @@ fn print_advice_after_restore(layout: &Layout, mode: RestoreMode) {
          Passwords, tokens and node keys that were revoked after it are valid again.",
     );
     print::line("Restored the backup. Next, run `systemctl enable --now ecconfigd`.");
-    backup::damaged_audit_files(&layout.state()).iter().for_each(print::warning);
+    backup::damaged_files(&layout.state()).iter().for_each(print::warning);
     warn_of_pending_changes(layout);
     if mode == RestoreMode::NewCluster {
         print::line(
@@ -284,9 +289,13 @@ fn verify_directory(args: &Args, target: &Path) -> Result<CheckReport, Failure> 
     let no_access = |error| Failure::config(format!("cannot read {}: {error}", target.display()));
     let _owner = files::act_as_owner_of(target).map_err(no_access)?;
     let mut losses = Vec::new();
+    let mut cut = Cut::default();
     if target == args.layout().state() && !is_new_installation(&args.layout()) {
         losses = match require_cut(args) {
-            Ok(cut) => backup::find_losses(&args.layout(), &cut)?,
+            Ok(own) => {
+                cut = own;
+                backup::find_losses(&args.layout(), &cut)?
+            }
             Err(failure) => vec![failure.message],
         };
     }
@@ -296,13 +305,10 @@ fn verify_directory(args: &Args, target: &Path) -> Result<CheckReport, Failure> 
         checked => checked?,
     };
     report.problems.extend(losses);
+    let problem = check_key_file(&target.join("secret-keys"), &cut.state.secret_keys).err();
+    report.problems.extend(problem.map(|problem| problem.to_message()));
     // An unpacked backup has the files one level down.
-    let damaged = backup::damaged_audit_files(&target.join("ecconfigd"));
-    report.problems.extend(damaged.into_iter().map(Message::new));
-    for file in ["secret-keys", "ecconfigd/secret-keys"] {
-        let problem = check_key_file(&target.join(file)).err();
-        report.problems.extend(problem.map(|problem| problem.to_message()));
-    }
+    report.problems.extend(backup::damaged_files(&target.join("ecconfigd")));
     Ok(report)
 }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use ecconfigd_accounts as accounts;
 use ecconfigd_base::message::{Message, ToMessage};
-use ecconfigd_replication::read_state_file;
+use ecconfigd_replication::{check_key_file, read_state_file};
 use ecconfigd_repository::{self as repository, RepositoryFiles, RepositoryState, SubclusterName};
 use tar::Archive;
 
@@ -46,28 +46,24 @@ pub fn check_archive(from: impl Read) -> Result<CheckReport, Error> {
     let format = reader.format.clone();
     let manifest = reader.extract(dir.path())?;
     let intact = check_extracted(dir.path(), &manifest)?;
-    Ok(CheckReport {
-        format: Some(format),
-        intact,
-        problems: damaged_audit_files(&dir.path().join(file_rules::STATE))
-            .into_iter()
-            .map(Message::new)
-            .collect(),
-    })
+    let problems = damaged_files(&dir.path().join(file_rules::STATE));
+    Ok(CheckReport { format: Some(format), intact, problems })
 }
 
-/// A message for each audit file of an extracted or restored backup that differs from its checksum. Such damage does not
-/// prevent a restore.
-pub fn damaged_audit_files(dir: &Path) -> Vec<String> {
-    let Ok(Some(state)) = read_state_file(&dir.join(file_rules::INITIAL_STATE)) else {
-        return Vec::new();
-    };
+/// Compares the audit files and the keys for secrets of an extracted or restored backup with its state. Damage to them
+/// does not prevent a restore.
+pub fn damaged_files(dir: &Path) -> Vec<Message> {
+    let state = read_state_file(&dir.join(file_rules::INITIAL_STATE));
+    let state = state.ok().flatten().unwrap_or_default();
     let damaged = state.audit.files().filter(|(name, file)| {
         let mut content = fs::read(dir.join("audit").join(name)).unwrap_or_default();
         content.truncate(file.length as usize);
         !file.matches(&content)
     });
-    damaged.map(|(name, _)| format!("audit file {name} is damaged or was edited")).collect()
+    let audit =
+        damaged.map(|(name, _)| format!("audit file {name} is damaged or was edited").into());
+    let keys = check_key_file(&dir.join("secret-keys"), &state.secret_keys).err();
+    audit.chain(keys.map(|problem| problem.to_message())).collect()
 }
 
 /// Checks the accounts and repositories that have been extracted below `dir`, and replaces the git configuration of

@@ -25,7 +25,7 @@ mod repository;
 mod restore;
 mod writer;
 
-pub use check::{CheckReport, check_archive, check_directory, damaged_audit_files};
+pub use check::{CheckReport, check_archive, check_directory, damaged_files};
 pub use create::{create, find_losses};
 pub use error::Error;
 pub use manifest::SubclusterSummary;

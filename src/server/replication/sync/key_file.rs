@@ -65,13 +65,17 @@ impl StoredKeys {
     }
 }
 
-/// Checks that a file of keys for secrets, if it exists, is intact and has the private half of each key that it lists.
-/// Blocks.
+/// Checks that a file of keys for secrets is intact, and has the private half of each key that it or the `replicated`
+/// table lists. Blocks.
 ///
 /// # Errors
 /// What is wrong with the file, and how to repair it.
-pub fn check_key_file(path: &Path) -> io::Result<()> {
-    let (StoredKeys { public, private }, is_intact) = StoredKeys::read(path)?;
+pub fn check_key_file(path: &Path, replicated: &SecretKeyTable) -> io::Result<()> {
+    let (StoredKeys { mut public, private }, is_intact) = StoredKeys::read(path)?;
+    // Damage explains a missing key, and may have hidden that it was destroyed.
+    if is_intact {
+        public.merge(replicated);
+    }
     let lacking =
         public.all().find(|(key, record)| !record.is_destroyed && !private.contains_key(*key));
     let problem = match lacking {
@@ -234,21 +238,22 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("secret-keys");
         let open = || KeyFile::open(path.clone()).unwrap();
+        let check = || check_key_file(&path, &SecretKeyTable::default());
         let keys = [(); 3].map(|()| SecretKey::generate());
         let present =
             || keys.each_ref().map(|key| open().get(&key.recipient().to_string()).is_some());
         open().update(&keys[..2], || table(&keys[0], false)).unwrap();
-        check_key_file(&path).unwrap();
+        check().unwrap();
         let backup = fs::read_to_string(&path).unwrap();
 
         fs::write(&path, backup[1..].replace(&keys[0].expose()[20..40], "?")).unwrap();
-        assert!(check_key_file(&path).unwrap_err().to_string().contains("is damaged"));
+        assert!(check().unwrap_err().to_string().contains("is damaged"));
         assert_eq!(present(), [false, true, false]);
         open().update(&keys[2..], || table(&keys[0], false)).unwrap();
-        assert!(check_key_file(&path).unwrap_err().to_string().contains("lacks the private key"));
+        assert!(check().unwrap_err().to_string().contains("lacks the private key"));
 
         fs::write(&path, fs::read_to_string(&path).unwrap() + &backup).unwrap();
-        check_key_file(&path).unwrap();
+        check().unwrap();
         assert_eq!(present(), [true; 3]);
     }
 }
