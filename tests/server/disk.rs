@@ -376,6 +376,34 @@ fn restore_to_a_full_disk_leaves_no_partial_state() {
     });
 }
 
+#[test]
+fn mount_point_is_refused_before_anything_changes_and_the_hint_removes_it() {
+    with_small_disk(|mut server| {
+        let archive = server.root.join("backup.tar");
+        succeeds(server.ecconfigd(&["backup", path(&archive)], ""));
+        let dir = server.state("cluster");
+        run("mount", &["--bind", path(&dir), path(&dir)]);
+        let other = Server::start();
+        let fingerprint = ecconfigd_tls::fingerprint(&other.state("apache")).unwrap().to_string();
+        let mut join = Command::new(env!("CARGO_BIN_EXE_eccfg"));
+        join.args(["--root", path(&server.root), "-u", "admin", "-p", &other.password("admin")]);
+        join.args(["join", "--fingerprint", &fingerprint, &other.address.to_string()]);
+        let joined = fails(join.output().unwrap());
+        assert_eq!(other.curl("/members").send().json()["admitted"], serde_json::json!([]));
+        server.stop();
+        let restored = fails(server.ecconfigd(&["restore", path(&archive)], ""));
+        let recovered = fails(server.ecconfigd(&["recover", "--force-new-cluster"], ""));
+        for printed in [&joined, &restored, &recovered] {
+            assert!(printed.contains("cluster, because it is a mount point"), "{printed}");
+        }
+
+        // Unlike the mount point of a disk, that of this bind mount is not empty.
+        let hint = recovered.split('`').nth(1).unwrap();
+        run("sh", &["-c", &hint.replace("&& mv", &format!("&& rm -r {}/* && mv", path(&dir)))]);
+        succeeds(server.ecconfigd(&["recover", "--force-new-cluster"], ""));
+    });
+}
+
 /// Runs a test with a server whose root is a small tmpfs. The mount is private, so it always vanishes with the test.
 fn with_small_disk(test: fn(Server)) {
     if !nix::unistd::geteuid().is_root() {

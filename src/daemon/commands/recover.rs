@@ -1,6 +1,7 @@
 //! `ecconfigd recover`
 
 use ecconfigd_api::output::RecoverResult;
+use ecconfigd_base::files::check_movable;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::message::Message;
 use ecconfigd_base::print;
@@ -28,6 +29,7 @@ pub(crate) fn recover(args: &Args, is_confirmed: bool) -> Result<RecoverResult, 
     }
 
     let _lock = lock::acquire(layout)?;
+    check_movable(&layout.cluster()).map_err(Failure::config)?;
     replication::check_log_is_readable(layout).map_err(Failure::config)?;
     print_plan(layout, Cut::of_stopped(layout).map_err(Failure::data)?)?;
     let recovered =

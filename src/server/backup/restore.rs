@@ -10,7 +10,7 @@ use std::io::Read;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use ecconfigd_base::files::{if_present, sync_dir, sync_tree};
+use ecconfigd_base::files::{check_movable, if_present, sync_dir, sync_tree};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::message::Message;
 use ecconfigd_base::state_format;
@@ -136,7 +136,11 @@ fn check_empty(state: &Path) -> Result<(), Error> {
     for entry in fs::read_dir(state).map_err(Error::file(state))? {
         let entry = entry.map_err(Error::file(state))?;
         let name = entry.file_name().to_string_lossy().into_owned();
-        if !IGNORED_NAMES.contains(&name.as_str()) && !is_replaceable(&entry.path(), device) {
+        if IGNORED_NAMES.contains(&name.as_str()) {
+            continue;
+        }
+        check_movable(&entry.path()).map_err(Error::Rejected)?;
+        if !is_replaceable(&entry.path(), device) {
             found.push(name);
         }
     }

@@ -10,7 +10,9 @@ mod sync;
 
 pub use atomic::{AtomicFile, replace, replace_private};
 pub use file_stamp::FileStamp;
-pub use mounts::{Unavailable, check_available, check_visible, mount_id, mount_points_below};
+pub use mounts::{
+    Unavailable, check_available, check_movable, check_visible, mount_id, mount_points_below,
+};
 pub use owner::{
     ActingAsOwner, Owner, OwnerError, act_as_owner, act_as_owner_of, become_user,
     become_user_by_name, become_user_with_second, swap_users,

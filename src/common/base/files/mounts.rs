@@ -78,6 +78,27 @@ pub fn mount_points_below(directory: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(points.filter(|point| point != directory && point.starts_with(directory)).collect())
 }
 
+/// Checks that no mount would prevent renaming or replacing a path, so that a command can refuse before it changes
+/// anything.
+///
+/// # Errors
+/// If the path is a mount point.
+pub fn check_movable(path: &Path) -> Result<(), Message> {
+    let parent = path.parent().and_then(|parent| parent.canonicalize().ok());
+    let point = parent.zip(path.file_name()).map(|(parent, name)| parent.join(name));
+    if !mounts().is_ok_and(|mounts| mounts.iter().any(|mount| Some(&mount.point) == point.as_ref()))
+    {
+        return Ok(());
+    }
+    let path = path.display();
+    Err(Message::new(format!("cannot replace {path}, because it is a mount point"))
+        .note("nothing was changed")
+        .hint(format!(
+            "stop the server, run `cp -a {path} {path}.new && umount {path} && mv -T {path}.new {path}`, and \
+             remove the mount from /etc/fstab"
+        )))
+}
+
 /// Checks that the file system configured for an absolute path is mounted. The path need not exist.
 ///
 /// # Errors

@@ -102,6 +102,10 @@ fn own_name(session: &Session) -> Result<String, Error> {
 /// Requests an introduction from the cluster and stores it for this machine's ecconfigd to read at its next start.
 fn join(session: &Session, remote: &mut Remote, key: KeyId) -> Result<(), Error> {
     state_format::check(&session.layout).map_err(|error| Error::refused(error, []))?;
+    // The cluster's data replaces these directories, some of them only at the next start.
+    for path in [session.layout.cluster(), session.layout.repositories(), session.layout.audit()] {
+        files::check_movable(&path).map_err(|error| Error::refused(error, []))?;
+    }
     let MemberList { format, .. } = remote.get("/members")?;
     check_cluster_format(format).map_err(|error| Error::refused(error, []))?;
     let body = AdmitRequest { name: own_name(session)?, key: key.to_string() };
