@@ -4,8 +4,8 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-use crate::fixture::machines::Machines;
-use crate::fixture::{Options, eventually, fails, succeeds};
+use crate::fixture::machines::{Machines, column};
+use crate::fixture::{Options, eventually, fails, succeeds, text};
 
 fn state(machines: &Machines, number: usize) -> PathBuf {
     machines.all[number].root().join("var/ecconfigd")
@@ -122,4 +122,25 @@ fn cluster_resumes_after_all_members_move_to_new_disks() {
     });
     assert_eq!(machines.read(2, "default/boot/some.conf"), "moved\n");
     assert!(machines.all.iter().all(|machine| !machine.log().contains("REMOVED")));
+}
+
+#[test]
+fn clone_of_a_member_does_not_hide_the_original() {
+    let mut machines = Machines::cluster(3);
+    machines.add("m2");
+    machines.stop(3);
+    machines.stop(2);
+    restore(&machines, 3, &copy(&machines, 2));
+    machines.start(3);
+    let members = |machines: &Machines| text(&machines.ecconfigd(0, &["members"]));
+    eventually("the clone has the member's place", || {
+        let printed = members(&machines);
+        column(&printed, "STATUS") == ["ok"; 3]
+            && printed.contains("m2: no response at its listed address")
+    });
+    machines.start(2);
+    eventually("the original's problem is shown", || {
+        let printed = members(&machines);
+        column(&printed, "STATUS")[2] != "ok" && !printed.contains("no response")
+    });
 }

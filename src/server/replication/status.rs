@@ -16,7 +16,7 @@ use tokio::time::{sleep, timeout};
 
 use super::health::ServerHealth;
 use super::health::divergence::HistorySample;
-use super::health::voters::request_status;
+use super::health::voters::{request_status, request_status_over};
 use super::member::{Member, MembershipEntry};
 use super::membership::clocks;
 use super::raft::{MemberInfo, RaftMetrics};
@@ -73,21 +73,29 @@ impl Member {
             .or_insert_with(|| MembershipEntry { info: self.unlisted_info(), is_voter: false });
         // Start all requests before waiting for any, so that their timeouts do not add up.
         for (id, member) in known {
-            let request = (id != self.id).then(|| tokio::spawn(request_status(self, &member.info)));
+            let request = (id != self.id).then(|| {
+                // The usual link may lead to another address, where a clone of the member would hide its problem.
+                let direct =
+                    request_status_over(self, self.machine.peers.direct_link(&member.info));
+                let usual = request_status(self, &member.info);
+                tokio::spawn(async { tokio::join!(direct, usual) })
+            });
             requests.push((id, member, request));
         }
 
         let mut members = Vec::new();
         for (id, MembershipEntry { info, is_voter }, request) in requests {
             let MemberInfo { name, address, key } = info;
-            let status = match request {
-                None => own_status.take(),
-                Some(request) => request.await.ok().flatten(),
+            let (direct, usual) = match request {
+                None => (own_status.take(), None),
+                Some(request) => request.await.unwrap_or_default(),
             };
+            let is_elsewhere = direct.is_none() && usual.is_some();
+            let status = direct.or(usual);
             let role = role_of(id, is_voter, status.as_ref(), leader);
             let own = status.map(|status| status.public);
             let listed = self.machine.peers.addresses.listed(&key);
-            let listed = listed.filter(|listed| *listed != address);
+            let listed = listed.filter(|listed| *listed != address || is_elsewhere);
             let clock_skew = own.as_ref().map(|own| clock_skew(own.time, time));
             members.push(MemberStatus {
                 name,

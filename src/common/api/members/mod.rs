@@ -47,7 +47,7 @@ pub struct MemberStatus {
     pub key: String,
     /// The member's raft role.
     pub role: MemberRole,
-    /// The address in `msgc_server.conf`, if it differs from `address` and is not confirmed yet.
+    /// The address in `msgc_server.conf`, if the member is reached at another one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub listed: Option<String>,
     /// The member's self-reported status; `None` if it is unreachable.

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use crate::member::Member;
 use crate::raft::MemberInfo;
 use crate::state_machine::AppliedState;
-use crate::transport::{LinkPurpose, PeerStatus, STATUS};
+use crate::transport::{LinkPurpose, PeerLink, PeerStatus, STATUS};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
@@ -144,7 +144,13 @@ pub(crate) fn request_status(
     local: &Member,
     member: &MemberInfo,
 ) -> impl Future<Output = Option<PeerStatus>> + use<> {
-    let link = local.machine.peers.link(member, LinkPurpose::Control);
+    request_status_over(local, local.machine.peers.link(member, LinkPurpose::Control))
+}
+
+pub(crate) fn request_status_over(
+    local: &Member,
+    link: Arc<PeerLink>,
+) -> impl Future<Output = Option<PeerStatus>> + use<> {
     let applied = local.applied_index().to_string().into_bytes();
     async move {
         let response = link.call(STATUS, applied, REQUEST_TIMEOUT).await.ok()?;

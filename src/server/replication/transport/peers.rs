@@ -87,11 +87,15 @@ impl Peers {
         links.retain(|link, _| members.iter().any(|member| member.key == link.key));
     }
 
-    /// Whether the member responds at exactly this address. Uses a new connection, because an existing one may lead to
-    /// a server whose key has since changed.
+    /// A link to exactly the member's address. It is new, because an existing one may lead to another address, or to a
+    /// server whose key has since changed.
+    pub fn direct_link(&self, member: &MemberInfo) -> Arc<PeerLink> {
+        Arc::new(PeerLink::new(member.clone(), Arc::default(), self.tls.clone()))
+    }
+
+    /// Whether the member responds at exactly this address.
     pub async fn responds(&self, member: &MemberInfo) -> bool {
-        let link = PeerLink::new(member.clone(), Arc::default(), self.tls.clone());
-        match link.call(STATUS, b"0".into(), PROBE_TIMEOUT).await {
+        match self.direct_link(member).call(STATUS, b"0".into(), PROBE_TIMEOUT).await {
             // A rejection means that the member is up but does not know this server yet.
             Ok(_) | Err(PeerError::Rejected { .. }) => true,
             Err(_) => false,
