@@ -205,6 +205,10 @@ impl Session {
                 Ok((remote, result))
             });
             match attempt {
+                // The rejection by a server that has responded says more than an untrusted key on another.
+                Err(error) if error.is_server_specific() && !is_transient(&error) => {
+                    failures.insert(0, error);
+                }
                 Err(error) if error.is_server_specific() => failures.push(error),
                 attempt => return attempt,
             }
