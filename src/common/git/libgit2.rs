@@ -3,10 +3,10 @@
 use std::ffi::c_int;
 use std::fs::File;
 use std::io::Write;
-use std::os::fd::AsRawFd;
 use std::path::Path;
 use std::sync::OnceLock;
 
+use ecconfigd_base::files::opened_path;
 use git2::{ConfigLevel, Error, Repository};
 use rustix::fs::{MemfdFlags, memfd_create};
 
@@ -73,8 +73,7 @@ fn open_with(path: &Path, settings: &Option<File>, sync: bool) -> Result<Reposit
     let mut config = repository.config()?;
     // libgit2 reads configuration only from files.
     if let Some(file) = settings {
-        let path = format!("/proc/self/fd/{}", file.as_raw_fd());
-        config.add_file(path.as_ref(), ConfigLevel::App, true)?;
+        config.add_file(&opened_path(file), ConfigLevel::App, true)?;
     }
     match config.get_bool(SYNC) {
         Ok(synced) if synced == sync => Ok(repository),

@@ -6,12 +6,11 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read, Write};
-use std::os::fd::AsRawFd;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown, lchown, symlink};
 use std::path::{Path, PathBuf};
 
 use data_encoding::BASE64;
-use ecconfigd_base::files::{if_present, is_controlled_by_root, sync_dir};
+use ecconfigd_base::files::{if_present, is_controlled_by_root, opened_path, sync_dir};
 use ecconfigd_base::message::Message;
 use nix::libc::{O_DIRECTORY, O_NOFOLLOW, O_NONBLOCK};
 use serde::{Deserialize, Serialize};
@@ -106,7 +105,7 @@ impl Places {
         let start = place.ancestors().find(is_safe).unwrap_or(Path::new("/"));
         let mut opened = File::open(start)?;
         for part in directory.strip_prefix(start).map_err(io::Error::other)? {
-            let next = inside(&opened).join(part);
+            let next = opened_path(&opened).join(part);
             let is_new = creates && next.symlink_metadata().is_err();
             if is_new {
                 fs::create_dir(&next)?;
@@ -124,14 +123,14 @@ impl Places {
     fn at<T>(&self, name: &str, action: impl Fn(&Path) -> io::Result<T>) -> io::Result<T> {
         let path = self.path(name);
         let directory = self.open(name, path.parent().unwrap_or(&path), false)?;
-        action(&inside(&directory).join(path.file_name().unwrap_or_default()))
+        action(&opened_path(&directory).join(path.file_name().unwrap_or_default()))
     }
 
     /// `None` if it is missing, or is a socket or the like.
     pub fn read(&self, name: &str) -> Result<Option<HostEntry>, Message> {
         let path = self.path(name);
         let entry = match self.open(name, &path, false) {
-            Ok(directory) => read_entry(&inside(&directory).join(".")),
+            Ok(directory) => read_entry(&opened_path(&directory).join(".")),
             Err(_) => self.at(name, read_entry),
         };
         Ok(if_present(entry).map_err(file_error("read", &path))?.flatten())
@@ -164,7 +163,7 @@ impl Places {
     fn list(&self, name: &str) -> io::Result<Vec<String>> {
         let directory = self.open(name, &self.path(name), false)?;
         let mut names = Vec::new();
-        for entry in fs::read_dir(inside(&directory))?.take(MAX_ENTRIES + 1) {
+        for entry in fs::read_dir(opened_path(&directory))?.take(MAX_ENTRIES + 1) {
             names.extend(entry?.file_name().to_str().map(|file| format!("{name}/{file}")));
         }
         Ok(names)
@@ -207,7 +206,7 @@ impl Places {
         let path = self.path(name);
         let Permissions { mode, user, group } = entry.permissions;
         let directory = self.open(name, path.parent().unwrap_or(&path), true)?;
-        let new = new_path(&inside(&directory).join(path.file_name().unwrap_or_default()));
+        let new = new_path(&opened_path(&directory).join(path.file_name().unwrap_or_default()));
         if_present(fs::remove_file(&new))?;
         let file = match &entry.content {
             EntryContent::Directory => self.open(name, &path, true)?,
@@ -239,11 +238,6 @@ impl Places {
 
 fn new_path(path: &Path) -> PathBuf {
     path.with_file_name(format!("{NEW_PREFIX}{}", path.file_name().unwrap_or_default().display()))
-}
-
-/// A path to an open directory, whatever has happened to its name.
-pub fn inside(directory: &File) -> PathBuf {
-    PathBuf::from(format!("/proc/self/fd/{}", directory.as_raw_fd()))
 }
 
 fn read_entry(path: &Path) -> io::Result<Option<HostEntry>> {

@@ -6,11 +6,12 @@
 use std::path::Path;
 use std::{fs, thread};
 
+use ecconfigd_base::files::opened_path;
 use ecconfigd_base::message::Message;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 
-use crate::files::{Places, file_error, inside};
+use crate::files::{Places, file_error};
 use crate::plan::InstallPlan;
 use crate::service::{ManagedService, Step, lines};
 
@@ -68,7 +69,7 @@ fn mount_files(service: &ManagedService, plan: &InstallPlan) -> Result<Places, M
         if let (Some(source), Some(target)) =
             (stage.open_target(top), service.places.open_target(top))
         {
-            mount(Some(&inside(&source)), &inside(&target), NONE, MsFlags::MS_BIND, NONE)
+            mount(Some(&opened_path(&source)), &opened_path(&target), NONE, MsFlags::MS_BIND, NONE)
                 .map_err(mount_error(&service.places.path(top)))?;
         }
     }

@@ -8,6 +8,11 @@ mod path_control;
 mod replacement;
 mod sync;
 
+use std::fs::{self, File};
+use std::io;
+use std::os::fd::AsRawFd;
+use std::path::{Path, PathBuf};
+
 pub use atomic::{AtomicFile, replace, replace_private};
 pub use file_stamp::FileStamp;
 pub use mounts::{
@@ -22,9 +27,26 @@ pub use replacement::on_replacement;
 pub use sync::{remove_durably, rename_aside, sync_dir, sync_tree};
 
 /// Turns the "not found" error of a file operation into `None`.
-pub fn if_present<T>(result: std::io::Result<T>) -> std::io::Result<Option<T>> {
+pub fn if_present<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         other => other.map(Some),
     }
+}
+
+/// The UTF-8 file names in a directory, in no particular order. Empty if the directory does not exist.
+pub fn file_names(dir: &Path) -> io::Result<Vec<String>> {
+    let Some(entries) = if_present(fs::read_dir(dir))? else { return Ok(Vec::new()) };
+    let mut names = Vec::new();
+    for entry in entries {
+        if let Ok(name) = entry?.file_name().into_string() {
+            names.push(name);
+        }
+    }
+    Ok(names)
+}
+
+/// A path to an open file or directory, whatever has happened to its name.
+pub fn opened_path(opened: &File) -> PathBuf {
+    PathBuf::from(format!("/proc/self/fd/{}", opened.as_raw_fd()))
 }

@@ -4,9 +4,8 @@
 
 use std::fs::{self, DirEntry, Metadata, OpenOptions, Permissions};
 use std::io;
-use std::os::fd::AsRawFd;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, chown};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use ecconfigd_accounts::SERVICE;
 use ecconfigd_base::files;
@@ -208,8 +207,7 @@ fn chown_tree(path: &Path, user: &User, mount: Option<u64>) -> io::Result<()> {
         fchownat(&opened, "", Some(user.uid), Some(user.gid), AtFlags::AT_EMPTY_PATH)?;
     }
     if metadata.is_dir() {
-        let directory = PathBuf::from(format!("/proc/self/fd/{}", opened.as_raw_fd()));
-        for entry in fs::read_dir(&directory)? {
+        for entry in fs::read_dir(files::opened_path(&opened))? {
             files::if_present(entry.and_then(|entry| chown_entry(&entry, user, own_mount)))?;
         }
     }

@@ -4,11 +4,10 @@
 
 use std::fs::{File, Permissions};
 use std::io::{self, Read, Write};
-use std::os::fd::AsRawFd;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 use std::path::Path;
 
-use ecconfigd_base::files::sync_dir;
+use ecconfigd_base::files::{opened_path, sync_dir};
 use nix::fcntl::{AT_FDCWD, AtFlags};
 use nix::libc::{O_NOFOLLOW, O_NONBLOCK, O_TMPFILE};
 use nix::unistd::{User, linkat};
@@ -33,8 +32,7 @@ impl NewSharedFile {
         let mut file = &self.0;
         file.write_all(text.as_bytes())?;
         file.sync_all()?;
-        let source = format!("/proc/self/fd/{}", file.as_raw_fd());
-        linkat(AT_FDCWD, source.as_str(), AT_FDCWD, path, AtFlags::AT_SYMLINK_FOLLOW)?;
+        linkat(AT_FDCWD, &opened_path(file), AT_FDCWD, path, AtFlags::AT_SYMLINK_FOLLOW)?;
         sync_dir(path.parent().unwrap_or(path))
     }
 }

@@ -2,11 +2,10 @@
 
 use std::fs::{self, File, OpenOptions, Permissions};
 use std::io::{self, ErrorKind};
-use std::os::fd::AsRawFd;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use ecconfigd_base::files::mount_id;
+use ecconfigd_base::files::{mount_id, opened_path};
 use ecconfigd_base::message::{Message, ToMessage, log_warning};
 use nix::fcntl::OFlag;
 use nix::unistd::{UnlinkatFlags, unlinkat};
@@ -110,8 +109,4 @@ fn open_directory(path: &Path, above: Option<u64>) -> io::Result<(File, u64)> {
         fs::set_permissions(opened_path(&directory), mode)?;
     }
     Ok((directory, mount))
-}
-
-fn opened_path(directory: &File) -> PathBuf {
-    PathBuf::from(format!("/proc/self/fd/{}", directory.as_raw_fd()))
 }

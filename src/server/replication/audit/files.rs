@@ -6,7 +6,7 @@ use std::io::{self, Read};
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::PathBuf;
 
-use ecconfigd_base::files::{if_present, sync_dir};
+use ecconfigd_base::files::{file_names, if_present, sync_dir};
 use ecconfigd_state::{AuditFile, AuditIndex};
 use parking_lot::Mutex;
 
@@ -99,15 +99,8 @@ impl AuditFiles {
 
     /// The names of the audit files on disk, in no particular order.
     fn names(&self) -> io::Result<Vec<String>> {
-        let Some(entries) = if_present(fs::read_dir(&self.dir))? else { return Ok(Vec::new()) };
-        let mut names = Vec::new();
-        for entry in entries {
-            if let Ok(name) = entry?.file_name().into_string()
-                && AuditIndex::is_file_name(&name)
-            {
-                names.push(name);
-            }
-        }
+        let mut names = file_names(&self.dir)?;
+        names.retain(|name| AuditIndex::is_file_name(name));
         Ok(names)
     }
 }

@@ -4,7 +4,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use ecconfigd_base::files::if_present;
+use ecconfigd_base::files::{file_names, if_present};
 use ecconfigd_git::pack_format::PackIndex;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::is_subversion_repository;
@@ -199,12 +199,12 @@ impl RepositoryFiles {
     /// The names of all packs and loose objects. These files are immutable, but may be removed at any time.
     pub fn object_files(&self) -> io::Result<Vec<String>> {
         let mut files = Vec::new();
-        for directory in names(&self.path.join("objects"))? {
+        for directory in file_names(&self.path.join("objects"))? {
             if directory != "pack" && !is_hex(&directory, 2) {
                 continue;
             }
             let directory = format!("objects/{directory}");
-            let files_in = names(&self.path.join(&directory))?.into_iter();
+            let files_in = file_names(&self.path.join(&directory))?.into_iter();
             let all = files_in.map(|file| format!("{directory}/{file}"));
             files.extend(all.filter(|file| file_kind(file).is_some()));
         }
@@ -218,7 +218,9 @@ impl RepositoryFiles {
         while let Some(path) = todo.pop() {
             let full_path = self.path.join(&path);
             if full_path.is_dir() {
-                todo.extend(names(&full_path)?.into_iter().map(|name| format!("{path}/{name}")));
+                todo.extend(
+                    file_names(&full_path)?.into_iter().map(|name| format!("{path}/{name}")),
+                );
             } else if file_kind(&path).is_some() {
                 let log = read(&full_path)?.unwrap_or_default();
                 logs.push((path, reflog::filtered(&log, |id| exists(id.into()))));
@@ -253,18 +255,6 @@ impl RepositoryFiles {
         revisions.move_to(&self.handle()?, (*boot).into())?;
         Ok(revisions.head())
     }
-}
-
-/// The UTF-8 file names in a directory. Empty if the directory does not exist.
-fn names(dir: &Path) -> io::Result<Vec<String>> {
-    let Some(entries) = if_present(fs::read_dir(dir))? else { return Ok(Vec::new()) };
-    let mut names = Vec::new();
-    for entry in entries {
-        if let Ok(name) = entry?.file_name().into_string() {
-            names.push(name);
-        }
-    }
-    Ok(names)
 }
 
 fn read(path: &Path) -> io::Result<Option<Vec<u8>>> {
