@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 
+use ecconfigd_base::print::shell_quoted;
 use ecconfigd_momentum::config::{Code, Diagnostic, Severity, Span, decode};
 use ecconfigd_momentum::masking::{contains_private_key, private_key_ranges};
 use ecconfigd_settings::{ValidationAction, ValidationSettings};
@@ -35,9 +36,7 @@ pub fn new_private_key(
     let line = lines.find(|range| !known.contains(new[range.clone()].as_bytes()))?;
     let message = "private key in clear text, which every account can read";
     let span = Span { start: line.start, end: line.end };
-    let is_plain = path.chars().all(|c| c.is_alphanumeric() || "/._-+@".contains(c));
-    let argument =
-        if is_plain { path.to_owned() } else { format!("'{}'", path.replace('\'', "'\\''")) };
+    let argument = shell_quoted(path.as_bytes());
     let diagnostic =
         Diagnostic { severity, ..Diagnostic::warning(span, Code::PrivateKey, message) }
             .with_help(format!("to store the file encrypted, run `eccfg secret add {argument}`"));

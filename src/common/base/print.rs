@@ -138,6 +138,13 @@ pub fn printable(text: &[u8]) -> impl Display {
     String::from_utf8_lossy(text).chars().map(printable_char).collect::<String>()
 }
 
+/// Quotes an argument of a suggested command, so that pasting the command into a shell is safe.
+pub fn shell_quoted(argument: &[u8]) -> String {
+    let argument = printable(argument).to_string();
+    // Quoting fails only for a NUL character, which has been replaced.
+    shlex::try_quote(&argument).unwrap_or_default().into_owned()
+}
+
 /// Formats paths as a comma-separated list.
 pub fn printable_list<'a>(paths: impl Iterator<Item = &'a [u8]>) -> String {
     paths.map(|path| printable(path).to_string()).collect::<Vec<_>>().join(", ")

@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 
 use ecconfigd_base::layout::Layout;
+use ecconfigd_base::print::shell_quoted;
 use ecconfigd_base::version;
 use ecconfigd_tls::Fingerprint;
 
@@ -51,8 +52,7 @@ Next, clone the configuration in another terminal:
 
 /// Quotes the path for the shell.
 fn quoted(path: &Path) -> String {
-    let path = path.to_string_lossy();
-    shlex::try_quote(&path).map_or_else(|_| path.to_string(), String::from)
+    shell_quoted(path.as_os_str().as_encoded_bytes())
 }
 
 /// Formats the address as the host and port of a URL.

@@ -8,7 +8,7 @@ use ecconfigd_agent as agent;
 use ecconfigd_api::ErrorCode;
 use ecconfigd_base::json::JsonError;
 use ecconfigd_base::message::{Message, ToMessage};
-use ecconfigd_base::print::{printable, printable_truncated_list};
+use ecconfigd_base::print::{printable, printable_truncated_list, shell_quoted};
 use ecconfigd_base::system_error::explain;
 use ecconfigd_client as client;
 use ecconfigd_client::PASSWORD_VARIABLE;
@@ -17,7 +17,6 @@ use ecconfigd_settings::SETTINGS_FILE;
 use ecconfigd_worktree as worktree;
 use ecconfigd_worktree::TakeoverError;
 
-use crate::cli::paths::shell_quoted;
 use crate::cli::time::exact_time;
 
 /// The exit codes and their meanings, for `--help`, the manual page and the journal.

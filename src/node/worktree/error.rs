@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use ecconfigd_base::message::{Message, ToMessage};
-use ecconfigd_base::print::{printable, printable_truncated_list};
+use ecconfigd_base::print::{printable, printable_truncated_list, shell_quoted};
 use ecconfigd_base::system_error::explain;
 use git2::{ErrorClass, ErrorCode};
 use nix::errno::Errno;
@@ -286,8 +286,7 @@ fn move_aside(path: &Path) -> String {
 pub(crate) fn shell_quote(path: &Path) -> String {
     // Trailing slashes are dropped, so that a suffix can be appended.
     let path: PathBuf = path.components().collect();
-    let text = printable(path.as_os_str().as_encoded_bytes()).to_string();
-    shlex::try_quote(&text).map_or_else(|_| text.clone(), String::from)
+    shell_quoted(path.as_os_str().as_encoded_bytes())
 }
 
 fn lacks_object(error: &git2::Error) -> bool {

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
+use ecconfigd_base::print::shell_quoted;
 use ecconfigd_base::time::format_utc;
 use ecconfigd_momentum::masking::API_TOKEN_PREFIX;
 use schemars::JsonSchema;
@@ -199,10 +200,10 @@ pub struct CreatedJoinToken {
 impl CreatedJoinToken {
     /// The command that sets up the node with the server at this address.
     pub fn bootstrap_command(&self, server: &str, fingerprint: &str) -> String {
-        let token = quote(&self.token);
-        let node = quote(&self.status.node);
-        let subcluster = quote(&self.status.subcluster);
-        let server = quote(server);
+        let token = shell_quoted(self.token.as_bytes());
+        let node = shell_quoted(self.status.node.as_bytes());
+        let subcluster = shell_quoted(self.status.subcluster.as_bytes());
+        let server = shell_quoted(server.as_bytes());
         // Unlike an argument, a variable does not appear in the process list.
         format!(
             "ECCFG_TOKEN={token} eccfg bootstrap --node-name {node} --clustername {subcluster} \
@@ -219,14 +220,5 @@ impl CreatedJoinToken {
             format_utc("%F %R", *expires),
             self.bootstrap_command(server, fingerprint),
         )
-    }
-}
-
-/// Quotes a word for the shell, if necessary.
-fn quote(word: &str) -> String {
-    if word.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.:".contains(&byte)) {
-        word.to_owned()
-    } else {
-        format!("'{}'", word.replace('\'', "'\\''"))
     }
 }

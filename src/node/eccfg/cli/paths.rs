@@ -7,7 +7,6 @@ use std::path::{Component, Path, PathBuf};
 use std::{env, fs};
 
 use ecconfigd_base::message::Message;
-use ecconfigd_base::print::printable;
 use ecconfigd_base::secret_path;
 use ecconfigd_worktree::{WorkingCopy, WorkingCopyPaths};
 
@@ -142,13 +141,6 @@ fn normalize(path: &Path) -> PathBuf {
         }
     }
     normal
-}
-
-/// Quotes a path for a suggested command, so that pasting the command into a shell is safe.
-pub fn shell_quoted(path: &[u8]) -> String {
-    let path = printable(path).to_string();
-    // Quoting fails only for a NUL character, which has been replaced.
-    shlex::try_quote(&path).unwrap_or_default().into_owned()
 }
 
 /// Whether `path` is `directory` or is inside it. The empty path is the root of the tree.

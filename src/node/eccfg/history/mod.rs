@@ -10,6 +10,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use ecconfigd_api::AcceptedCommits;
+use ecconfigd_base::print::shell_quoted;
 use ecconfigd_base::secret_path;
 use ecconfigd_base::time::format_utc;
 use ecconfigd_worktree::{Checkout, UPSTREAM, WorkingCopy, first_parents, revisions};
@@ -20,7 +21,6 @@ pub use self::changed_paths::{ChangedPath, FollowedPath, changed_paths};
 pub use self::range::{RangeArgument, date_of, has_time, is_revision};
 pub use self::times::{RevisionTimes, accepted_changes, request_accepted};
 use crate::Error;
-use crate::cli::paths::shell_quoted;
 use crate::session::Session;
 
 /// The length of git's abbreviated commit IDs. Fewer digits are a revision number.

@@ -1,12 +1,11 @@
 //! `eccfg resolve`: resolves the conflicts left by `eccfg pull --manual`.
 
 use ecconfigd_api::output::FilesResult;
-use ecconfigd_base::print::printable;
+use ecconfigd_base::print::{printable, shell_quoted};
 use ecconfigd_worktree::{ConflictSide, FileStatus, LocalChange, WorkingCopy};
 
 use crate::Error;
 use crate::cli::args::{AcceptedSide, ResolveOptions};
-use crate::cli::paths::shell_quoted;
 use crate::cli::selection::selected_changes;
 use crate::session::Session;
 

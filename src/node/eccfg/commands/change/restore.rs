@@ -3,7 +3,7 @@
 use ecconfigd_agent::{expire_scan, fetch_commit, fetch_newest};
 use ecconfigd_api::output::FilesResult;
 use ecconfigd_base::message::Message;
-use ecconfigd_base::print::printable;
+use ecconfigd_base::print::{printable, shell_quoted};
 use ecconfigd_git::merge::revision::tree_of;
 use ecconfigd_git::merge::{MergeStrategy, MergeTrees, merge};
 use ecconfigd_worktree::{FileStatus, WorkingCopy, WorkingCopyLock, write_tree};
@@ -11,7 +11,7 @@ use git2::Oid;
 
 use crate::Error;
 use crate::cli::args::RestoreOptions;
-use crate::cli::paths::{is_within, resolve_unambiguous, shell_quoted, versioned_path};
+use crate::cli::paths::{is_within, resolve_unambiguous, versioned_path};
 use crate::cli::selection::take_revisions;
 use crate::commands::proposals;
 use crate::history::{History, Revision, plain_number};

@@ -8,7 +8,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use ecconfigd_api::output::BlamedLine;
-use ecconfigd_base::print::printable;
+use ecconfigd_base::print::{printable, shell_quoted};
 use ecconfigd_git::lines::{MAX_LINES, MAX_TEXT, lines_of, read_comparable, undo};
 use ecconfigd_worktree::{WorkingCopy, write_tree};
 use git2::{Commit, ObjectType, Oid, Repository, Signature};
@@ -16,7 +16,7 @@ use serde::Serialize;
 
 use crate::Error;
 use crate::cli::args::BlameOptions;
-use crate::cli::paths::{resolve, shell_quoted};
+use crate::cli::paths::resolve;
 use crate::cli::selection::take_revisions;
 use crate::history::{History, accepted_changes, changed_paths, decode, format_time, has_time};
 use crate::output::Output;

@@ -9,7 +9,7 @@ use std::path::Path;
 use ecconfigd_api::RegisteredKey;
 use ecconfigd_api::output::{FilesResult, ListedSecret};
 use ecconfigd_base::message::Message;
-use ecconfigd_base::print::{printable, printable_truncated_list};
+use ecconfigd_base::print::{printable, printable_truncated_list, shell_quoted};
 use ecconfigd_base::secret_path;
 use ecconfigd_client as client;
 use ecconfigd_client::Remote;
@@ -22,7 +22,7 @@ use serde::Serialize;
 
 use super::keys::current_recipient;
 use crate::Error;
-use crate::cli::paths::{resolve, resolve_unambiguous, shell_quoted};
+use crate::cli::paths::{resolve, resolve_unambiguous};
 use crate::cli::secret_editor::SecretEditor;
 use crate::commands::nodes::lines;
 use crate::history::History;

@@ -9,7 +9,7 @@ use ecconfigd_api::output::FilesResult;
 use ecconfigd_base::files::{self, act_as_owner_of};
 use ecconfigd_base::message::Message;
 use ecconfigd_base::package_switch::SwitchStep;
-use ecconfigd_base::print::printable;
+use ecconfigd_base::print::{printable, shell_quoted};
 use ecconfigd_base::secret_path;
 use ecconfigd_base::service_files::{APPEND, SHARED, is_within, sources};
 use ecconfigd_momentum::assumptions::CONSOLE_PROGRAM;
@@ -18,7 +18,6 @@ use ecconfigd_worktree::{FileStatus, Snapshots, TreeId, WorkingCopy, WorkingCopy
 use nix::unistd::geteuid;
 
 use crate::Error;
-use crate::cli::paths::shell_quoted;
 use crate::commands::secret::{current_recipient, encrypt};
 use crate::login::LoginAs;
 use crate::output::changes::print_file;

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use ecconfigd_agent::{AgentState, commits_of, fetch_upstream, head_release};
 use ecconfigd_api::output::CheckoutResult;
 use ecconfigd_base::message::Message;
-use ecconfigd_base::print::printable_truncated_list;
+use ecconfigd_base::print::{printable_truncated_list, shell_quoted};
 use ecconfigd_client::{Remote, SubclusterHead};
 use ecconfigd_momentum::Address;
 use ecconfigd_worktree::{
@@ -16,7 +16,6 @@ use ecconfigd_worktree::{
 
 use crate::Error;
 use crate::cli::args::CheckoutOptions;
-use crate::cli::paths::shell_quoted;
 use crate::login::LoginAs;
 use crate::output::changes;
 use crate::session::{Session, TemporaryCheckout};

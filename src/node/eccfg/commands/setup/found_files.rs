@@ -4,12 +4,11 @@ use std::collections::BTreeSet;
 use std::os::unix::ffi::OsStrExt;
 
 use ecconfigd_base::message::Message;
-use ecconfigd_base::print::printable_list;
+use ecconfigd_base::print::{printable_list, shell_quoted};
 use ecconfigd_momentum::masking::contains_private_key;
 use ecconfigd_worktree::{FileStatus, LocalChange, WorkingCopy};
 
 use crate::Error;
-use crate::cli::paths::shell_quoted;
 use crate::session::Session;
 
 /// Prints how to commit or discard the files, unless the release has the same ones.
