@@ -2,7 +2,7 @@
 
 use codespan_reporting::diagnostic as codespan;
 use codespan_reporting::term::{self, Chars, Config};
-use ecconfigd_base::print::printable_char;
+use ecconfigd_base::print::printable;
 use ecconfigd_momentum::config::{Diagnostic, Severity};
 
 use super::ansi::Ansi;
@@ -90,17 +90,12 @@ fn to_codespan(diagnostic: &Diagnostic, snippet: &Snippet) -> codespan::Diagnost
             0 => codespan::LabelStyle::Primary,
             _ => codespan::LabelStyle::Secondary,
         };
-        codespan::Label::new(style, (), range).with_message(printable(text))
+        codespan::Label::new(style, (), range).with_message(printable(text.as_bytes()))
     });
-    let help = diagnostic.help.iter().map(|help| format!("help: {}", printable(help)));
+    let help = diagnostic.help.iter().map(|help| format!("help: {}", printable(help.as_bytes())));
     codespan::Diagnostic::new(severity)
         .with_code(diagnostic.code.name())
-        .with_message(printable(&diagnostic.message))
+        .with_message(printable(diagnostic.message.as_bytes()))
         .with_labels_iter(labels)
         .with_notes_iter(help)
-}
-
-/// Sanitizes a message for printing, since it may quote the file.
-fn printable(text: &str) -> String {
-    text.chars().map(printable_char).collect()
 }

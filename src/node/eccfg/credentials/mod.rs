@@ -12,14 +12,13 @@ use ecconfigd_api::{
     TokenRequest, TokenRevocation, TokenStatus,
 };
 use ecconfigd_base::message::Message;
-use ecconfigd_client::sanitize;
 
 pub use self::host_command::run_on_host_if_root;
 pub use self::remote::{run_account_command, run_token_command};
 use crate::Error;
 use crate::cli::args::RevocationOptions;
 use crate::commands::nodes::lines;
-use crate::output::Output;
+use crate::output::{Output, clean};
 
 /// How other machines reach and recognize a server.
 pub struct ServerIdentity {
@@ -197,9 +196,4 @@ fn print_table<T>(
     let mut rows = vec![Vec::from_iter(heading.iter().map(|title| (*title).to_owned()))];
     rows.extend(items.iter().map(|item| row(item).iter().map(|cell| clean(cell)).collect()));
     lines(&rows).iter().for_each(|line| output.print(line.trim_end()));
-}
-
-/// Makes text from the server safe to print.
-fn clean(text: &str) -> String {
-    sanitize(text.as_bytes())
 }

@@ -15,6 +15,7 @@ use std::io::{self, IsTerminal, Write};
 
 use ecconfigd_base::message::{Label, Message, ToMessage};
 use ecconfigd_base::print::{self, for_terminal};
+use ecconfigd_client::sanitize;
 
 use self::color::{Colors, PaintedText};
 pub use self::progress::ProgressDisplay;
@@ -187,4 +188,9 @@ pub fn require_confirmation(
         return Err(Error::Unconfirmed("nothing was changed"));
     }
     session.output.confirm_on_terminal(question)
+}
+
+/// Makes text from the server safe to print.
+pub fn clean(text: &str) -> String {
+    sanitize(text.as_bytes())
 }

@@ -3,7 +3,8 @@
 use ecconfigd_api::{GateResult, GateVerdict, RolloutPhase, RolloutStatus, WaveState, WaveVerdict};
 use ecconfigd_momentum::GLOBAL;
 
-use super::status::{clean, names, wrap};
+use super::status::{names, wrap};
+use crate::output::clean;
 
 /// Why the gates stopped a rollout, as indented lines.
 pub fn cause(verdict: &WaveVerdict) -> Vec<String> {

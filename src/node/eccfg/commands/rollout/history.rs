@@ -4,8 +4,9 @@ use ecconfigd_api::{RolloutRecord, WaveRecord};
 use ecconfigd_base::time::format_utc;
 
 use super::gates;
-use super::status::{clean, wrap};
+use super::status::wrap;
 use crate::commands::nodes::{duration, lines};
+use crate::output::clean;
 
 const HEADING: [&str; 5] = ["REVISION", "GLOBAL", "STARTED (UTC)", "DURATION", "OUTCOME"];
 

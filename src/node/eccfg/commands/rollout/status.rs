@@ -6,13 +6,13 @@ use ecconfigd_api::{
 };
 use ecconfigd_base::message::shorten;
 use ecconfigd_base::time::utc;
-use ecconfigd_client::sanitize;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_validation::counted;
 
 use super::wait::NodeTally;
 use super::{gates, stop};
 use crate::commands::nodes::{WIDTH, duration, fitted_lines, lines};
+use crate::output::clean;
 
 /// The width of a label such as `Expected end:`, with the space after it.
 const LABEL_WIDTH: usize = 14;
@@ -378,9 +378,4 @@ pub fn wrap(prefix: &str, text: &str) -> Vec<String> {
         }
     }
     lines
-}
-
-/// Makes text from the server safe to print.
-pub fn clean(text: &str) -> String {
-    sanitize(text.as_bytes())
 }

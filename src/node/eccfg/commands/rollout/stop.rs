@@ -6,8 +6,9 @@ use ecconfigd_momentum::GLOBAL;
 use ecconfigd_validation::counted;
 
 use super::gates;
-use super::status::{clean, wrap};
+use super::status::wrap;
 use crate::commands::nodes::WIDTH;
+use crate::output::clean;
 
 /// Who aborted the rollout, the gates' figures, or the failed nodes with their output, as indented lines.
 pub fn cause(stop: &RolloutStop) -> Vec<String> {

@@ -14,14 +14,14 @@ use ecconfigd_client as client;
 use ecconfigd_client::{NodeList, Remote, percent_encode};
 use ecconfigd_momentum::GLOBAL;
 
-use super::status::{awaits_window, cause, clean, names, progress, waiting_for};
+use super::status::{awaits_window, cause, names, progress, waiting_for};
 use super::{gates, request_status, stop};
 use crate::Error;
 use crate::cli::args::{CommitWaitOptions, WaitOptions};
 use crate::commands::nodes::warn_unresponsive_members;
 use crate::login::LoginAs;
-use crate::output::ProgressDisplay;
 use crate::output::printer::Printer;
+use crate::output::{ProgressDisplay, clean};
 use crate::session::Session;
 
 /// The minimum delay between polls.
