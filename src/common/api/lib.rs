@@ -62,8 +62,8 @@ pub use members::{
     MemberList, MemberRole, MemberStatus, PasswordRequest, SelfReportedStatus,
 };
 pub use nodes::{
-    NodeHold, NodeMachine, NodeRemoval, NodeRevision, NodeRevocation, NodeState, NodeStatus,
-    RegisteredKey,
+    ANY_KEY, NodeHold, NodeMachine, NodeRemoval, NodeRevision, NodeRevocation, NodeState,
+    NodeStatus, RegisteredKey, X_SILENT_MEMBERS,
 };
 pub use probe::{ProbeRules, SmtpListener};
 pub use problem::{ErrorCode, PROBLEM_JSON, Problem};

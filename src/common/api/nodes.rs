@@ -12,6 +12,11 @@ use strum::IntoStaticStr;
 
 use crate::{NodeFailure, NodeHealth, TrafficReport};
 
+/// In place of a key's ID, matches whichever key a node has, to replace or revoke it.
+pub const ANY_KEY: &str = "any";
+/// The response header that lists the members whose node reports could not be fetched.
+pub const X_SILENT_MEMBERS: &str = "x-silent-members";
+
 /// The state of a node, worst first. `ecconfigd_fleet::node_state` computes it.
 #[derive(
     Clone,

@@ -2,7 +2,7 @@
 
 use std::io::Read;
 
-use ecconfigd_api::{IndexEntry, IndexKind, NodeStatus, SavedCommit};
+use ecconfigd_api::{IndexEntry, IndexKind, NodeStatus, SavedCommit, X_SILENT_MEMBERS};
 use ecconfigd_momentum::Address;
 use ecconfigd_momentum::include_path::IncludeTarget;
 use ecconfigd_tls::Fingerprint;
@@ -179,7 +179,7 @@ impl Remote {
         let query = subcluster.map(|name| format!("?subcluster={}", percent_encode(name)));
         let request = HttpRequest::get(format!("/nodes{}", query.unwrap_or_default()));
         let response = self.client.execute(&request, &mut |_| {})?;
-        let silent = response.header(X_SILENT_MEMBERS).unwrap_or_default();
+        let silent = response.header(HeaderName::from_static(X_SILENT_MEMBERS)).unwrap_or_default();
         let silent = silent.split(", ").filter(|name| !name.is_empty());
         let silent = silent.map(|name| sanitize(name.as_bytes())).collect();
         Ok(NodeList { rows: read_json(response)?, silent })
@@ -316,9 +316,6 @@ fn json_content(body: &impl Serialize) -> RequestContent {
     let body = serde_json::to_vec(body).expect("request types serialize to JSON");
     RequestContent::Memory(body.into())
 }
-
-/// Lists the members that did not respond when the server collected node statuses.
-const X_SILENT_MEMBERS: HeaderName = HeaderName::from_static("x-silent-members");
 
 /// The node list, as described in docs/json.md.
 pub struct NodeList {

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ecconfigd_api::{AuditAction, NodeRemoval, NodeRevocation};
+use ecconfigd_api::{ANY_KEY, AuditAction, NodeRemoval, NodeRevocation};
 use ecconfigd_base::message::Message;
 use ecconfigd_momentum::{GLOBAL, is_node_name};
 use ecconfigd_policy::access::Action;
-use ecconfigd_replication::{ANY_KEY, NodeKeyChange};
+use ecconfigd_replication::NodeKeyChange;
 use ecconfigd_repository::SubclusterName;
 use ecconfigd_state::{AuditEvent, Command, NodeRegistration};
 use ecconfigd_tls::KeyId;

@@ -60,8 +60,8 @@ mod transport;
 
 pub use audit::AuditLog;
 pub use ecconfigd_state::{
-    ANY_KEY, MAX_PUSHERS, NodeKey, NodeKeyChange, NodeKeys, Notification, Observation, Outbox,
-    OutboxChange, PUSHER_BYTES,
+    MAX_PUSHERS, NodeKey, NodeKeyChange, NodeKeys, Notification, Observation, Outbox, OutboxChange,
+    PUSHER_BYTES,
 };
 pub use facade::Log;
 pub use health::absence::describe_presence;

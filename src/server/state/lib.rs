@@ -55,7 +55,7 @@ pub use command::{Command, Outcome, Rejection};
 pub use credentials::api_tokens::{ApiToken, ApiTokenChange, ApiTokenRejection, ApiTokens};
 pub use credentials::join_tokens::{JoinToken, JoinTokenChange, JoinTokens};
 pub use credentials::node_keys::{
-    ANY_KEY, NodeKey, NodeKeyChange, NodeKeyRejection, NodeKeys, NodeRegistration,
+    NodeKey, NodeKeyChange, NodeKeyRejection, NodeKeys, NodeRegistration,
 };
 pub use credentials::{Creator, Credential};
 pub use deleted::{DeletedSubcluster, RETENTION_DAYS};

@@ -1,7 +1,7 @@
 //! Registers this node's key with the servers.
 
 use ecconfigd_agent::{NodeIdentity, configured_name};
-use ecconfigd_api::Done;
+use ecconfigd_api::{ANY_KEY, Done};
 use ecconfigd_base::message::Message;
 use ecconfigd_client::{Remote, TOKEN_VARIABLE, percent_encode};
 use ecconfigd_momentum::is_node_name;
@@ -11,8 +11,6 @@ use super::password::first_line;
 use crate::Error;
 use crate::session::Session;
 
-/// Matches any key that is registered for the node.
-const ANY_KEY: &str = "any";
 /// The token argument that means "read the token from standard input".
 const STANDARD_INPUT: &str = "-";
 

@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use data_encoding::HEXLOWER;
 use ecconfigd_accounts::{Role, SubclusterScope};
+use ecconfigd_base::time::DAY;
 use ecconfigd_policy::access::{self, Action, Actor};
 use ecconfigd_replication::CredentialLog;
 use ecconfigd_repository as repository;
@@ -23,7 +24,6 @@ use sha2::{Digest, Sha256};
 
 use crate::{App, Caller, Error};
 
-const DAY: u64 = 24 * 60 * 60;
 /// Maximum number of subclusters that an account or a token can be limited to.
 const MAX_SUBCLUSTERS: usize = 32;
 /// The length of a token. It gives enough entropy for a fast hash to be safe.

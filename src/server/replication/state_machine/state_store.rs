@@ -310,10 +310,11 @@ fn insert_rows(rows: &mut BTreeMap<(String, String), Row>, newer: Vec<Row>) {
 #[cfg(test)]
 mod tests {
     use ecconfigd_accounts::{AccountEdit, AccountId, Rights, StoredAccount};
+    use ecconfigd_api::ANY_KEY;
     use ecconfigd_git::protocol::Id;
     use ecconfigd_git::refs::RefUpdate;
     use ecconfigd_state::{
-        ANY_KEY, Command, Credential, JoinToken, JoinTokenChange, NodeKeyChange, NodeRegistration,
+        Command, Credential, JoinToken, JoinTokenChange, NodeKeyChange, NodeRegistration,
         Operation, Origin, RefTransaction, apply_command,
     };
 

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use ecconfigd_api::query::parameter;
-use ecconfigd_api::{NodeRevision, NodeStatus};
+use ecconfigd_api::{NodeRevision, NodeStatus, X_SILENT_MEMBERS};
 use ecconfigd_control::fleet::{self, FleetRow};
 use ecconfigd_control::node_reports::{AllReports, ReceivedReport, now};
 use ecconfigd_control::{App, Caller, Error, node_keys};
@@ -14,14 +14,11 @@ use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::Action;
 use ecconfigd_repository::browse;
 use hyper::StatusCode;
-use hyper::header::{HeaderName, HeaderValue};
+use hyper::header::HeaderValue;
 
 use crate::endpoints::url::has_word;
 use crate::endpoints::{Call, HandlerResult};
 use crate::request::json;
-
-/// The header that lists the members whose node reports could not be fetched.
-const X_SILENT_MEMBERS: HeaderName = HeaderName::from_static("x-silent-members");
 
 pub(super) fn selected_subcluster(query: Option<&str>) -> Result<Option<String>, Error> {
     Ok(parameter(query, "subcluster")?)

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use ecconfigd_api::RegisteredKey;
+use ecconfigd_api::{ANY_KEY, RegisteredKey};
 use ecconfigd_base::message::{Message, ToMessage};
 use serde::{Deserialize, Serialize};
 
@@ -11,8 +11,6 @@ use crate::{Authority, Creator, Credential, JoinToken, Rejection, State, StateTa
 
 /// How long a revoked key is retained to block its registration, in seconds.
 const REVOKED_KEY_RETENTION: i64 = 90 * 24 * 60 * 60;
-/// Matches a node's current key, whatever it is, when replacing or revoking it.
-pub const ANY_KEY: &str = "any";
 /// Maximum number of retained keys that one account has registered. Root counts as one more account.
 const MAX_KEYS_PER_ACCOUNT: usize = 20_000;
 /// The subcluster of a node without a cluster.boot.

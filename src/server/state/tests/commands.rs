@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ecconfigd_accounts::{AccountChange, AccountEdit};
-use ecconfigd_api::Event;
+use ecconfigd_api::{ANY_KEY, Event};
 use ecconfigd_base::state_format::{NEWEST_FORMAT, OLDEST_FORMAT};
 use ecconfigd_fleet::rollout::RolloutState;
 use ecconfigd_git::protocol::Id;

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use ecconfigd_accounts::{AccountEdit, Password, Rights, Role};
-use ecconfigd_api::AuditRecord;
+use ecconfigd_api::{ANY_KEY, AuditRecord};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_git::refs::{Author, BOOT, RefUpdate};
 use proptest::collection::vec;

@@ -2,7 +2,7 @@
 
 use ecconfigd_api::{CreatedToken, MAX_TOKEN_DAYS, TokenRequest};
 use ecconfigd_base::message::Message;
-use ecconfigd_base::time::unix_now;
+use ecconfigd_base::time::{DAY, unix_now};
 use ecconfigd_control::Error;
 use ecconfigd_control::credentials::{api_tokens, execute};
 use ecconfigd_http::response::Body;
@@ -18,7 +18,6 @@ use crate::html::{
 use crate::parameters::url;
 use crate::visit::Visit;
 
-const DAY: u64 = 24 * 60 * 60;
 /// The lifetimes that the form offers, in days.
 const LIFETIMES: [u64; 4] = [7, 30, 90, MAX_TOKEN_DAYS];
 
