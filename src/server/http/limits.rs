@@ -44,7 +44,7 @@ pub const MAX_UNAUTHENTICATED: usize = 2048;
 pub const MAX_WAITING_UNAUTHENTICATED: usize = 1024;
 /// An unauthenticated connection that has been idle this long can be evicted for another from the same address.
 pub const EVICTION_IDLE_TIME: Duration = Duration::from_millis(500);
-/// Memory per connection: TLS state and a long poll (measured with 10,000 connections), plus a maximum-size head.
+/// Estimated memory per connection: TLS state and a long poll, plus a maximum-size head.
 pub const CONNECTION_BYTES: usize = (33 << 10) + MAX_HEAD;
 
 // Blocking work

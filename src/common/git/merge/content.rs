@@ -74,7 +74,7 @@ fn merge_lines(
     strategy: MergeStrategy,
     marker_size: u16,
 ) -> Result<(Oid, bool), Error> {
-    /// Merging the largest files takes about 80 MB.
+    /// Merging the largest files takes many times their size in memory.
     static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
     let _guard = ONE_AT_A_TIME.lock();
     let mut options = MergeFileOptions::new();
