@@ -45,6 +45,8 @@ class Oracle:
         for node, arrivals in self.arrivals.items():
             for load in reversed(self.loads[node]):
                 arrivals |= dict.fromkeys((load.markers - site.edits[node.name]) & self.change_of.keys(), load.time)
+        self.undos = {subcluster: self._undos(subcluster) for subcluster in SUBCLUSTERS}
+        self.retries = {subcluster: self._retries(subcluster) for subcluster in SUBCLUSTERS}
 
     def problems(self):
         rules = [
@@ -70,8 +72,31 @@ class Oracle:
     def _with_option(self, name):
         return [request for request in self.transcript.requests if name in request.options and request.outcome != REJECTED]
 
-    def _retries(self):
-        return self.transcript.possible("retry") + self._with_option("retry")
+    def _global_revision(self, commit):
+        """The latest revision of `global` that a request to commit may have created, or 0."""
+        if commit.markers:
+            return max((self.added.get(marker, 0) for marker in markers.of_repository(commit.markers, GLOBAL)), default=0)
+        if not commit.is_ok:
+            return len(self.histories[GLOBAL])
+        is_only_global = commit.response.get("subcluster") == GLOBAL
+        return commit.response.get("revision" if is_only_global else "global_revision") or 0
+
+    def _undos(self, subcluster):
+        """The undos and fixes that may have changed the files of a subcluster or of `global`."""
+        return [undo for undo in self.transcript.possible(*UNDO)
+                if subcluster in (undo.subcluster, undo.response.get("subcluster")) or self._global_revision(undo)]
+
+    def _retries(self, subcluster):
+        """The retries that may have affected a subcluster. Those of another one can only release a change to `global`."""
+        return [retry for retry in self.transcript.possible("retry") + self._with_option("retry")
+                if retry.subcluster == subcluster or self._may_have_pending_global(subcluster, retry.start, retry.end)]
+
+    def _may_have_pending_global(self, subcluster, start, end):
+        """Whether a change to `global` may have been committed, but not stable in the subcluster, in this period."""
+        earlier = [status for status in self._statuses(subcluster) if status.end < start]
+        stable = max((status.response["stable"][GLOBAL]["revision"] for status in earlier), default=1)
+        commits = self.changes + self.transcript.possible(*UNDO)
+        return any(commit.start <= end and self._global_revision(commit) > stable for commit in commits)
 
     def _is_committed(self, change):
         return any(marker in self.added for marker in change.markers)
@@ -216,7 +241,7 @@ class Oracle:
     def _may_seem_unhealthy(self, node, marker, end):
         """Whether another change, or an earlier attempt at this one, may have made the node drop out of the count."""
         start = self.change_of[marker].start
-        is_retried = _any_between(self._retries(), start, end)
+        is_retried = _any_between(self.retries[node.subcluster], start, end)
         # Its recovery is certain to have been reported only when it has fetched a change after that.
         fetched = [self.change_of[other].start for other, arrival in self.arrivals[node].items() if arrival < start]
         since = max(fetched, default=0)
@@ -266,7 +291,7 @@ class Oracle:
             stop = seen.response["stop"]
             stopped = self._release(name, stop["release"]) - self._release(name, stop["base"])
             is_shared = stop["release"][GLOBAL] != stop["base"][GLOBAL]
-            retries = [retry for retry in self._retries() if is_shared or retry.subcluster == name]
+            retries = [retry for retry in self.retries[name] if is_shared or retry.subcluster == name]
             until = _first_start(retries, seen.start)
             # Other subclusters show the stop too. A retry there releases its change to `global`, but not the origin's own.
             first_seen = min(status.start for status in statuses if _is_same_stop(status.response.get("stop"), stop))
@@ -299,7 +324,7 @@ class Oracle:
             endings = self._possible(lifts[barrier.kind], barrier.subcluster, target)
             if barrier.kind == "pause":
                 # A pause ends with its rollout. After a stop, only these let a later change through.
-                endings += self.transcript.possible(*UNDO) + self._retries()
+                endings += self.undos[barrier.subcluster] + self.retries[barrier.subcluster]
             until = _first_start(endings, barrier.start)
             self.checked[f"changes during a {barrier.kind.replace('revoke node', 'revocation')}"] += sum(
                 change.is_ok and change.subcluster == barrier.subcluster and barrier.end <= change.start < until
@@ -336,7 +361,8 @@ class Oracle:
     def failures_are_remembered(self):
         """A healthy mail server gets a bad tree once, or twice if the first trial was interrupted."""
         for node in self.site.nodes:
-            retries = self._retries() + self.transcript.possible(*UNDO) + self._possible(["retry on node"], target=node.name)
+            on_node = self._possible(["retry on node"], target=node.name)
+            retries = self.retries[node.subcluster] + self.undos[node.subcluster] + on_node
             loads = self._recent_loads(node)
             trials = collections.defaultdict(list)
             for previous, load in zip(loads, loads[1:]):
@@ -385,7 +411,7 @@ class Oracle:
                 is_excused = (self._kills(node, first_run[before], load.time) >= 2
                               or self._had_outage_in_trial(node, first_run[before], load.time)
                               or self._was_killed_in_trial_without_server(node, first_run[before], load.time)
-                              or _any_between(self._retries(), first_run[before], load.time))
+                              or _any_between(self.retries[node.subcluster], first_run[before], load.time))
                 was_stable = any(time < load.time and stable == before for time, stable in statuses)
                 if was_stable and before <= lasting and not is_excused:
                     yield f"{node.name} left a stable release that works at {load.time}, and lost {set(lost)}"
