@@ -167,55 +167,6 @@ fn without_a_quorum_nodes_keep_their_files_and_every_view_explains_the_effect() 
 }
 
 #[test]
-fn nodes_follow_a_standalone_server_only_if_no_member_is_healthy() {
-    let mut machines = Machines::standalone(3);
-    let dir = scratch_dir();
-    let [pulling, watching] = ["pulling", "watching"]
-        .map(|name| Node::bootstrap(&machines, &dir.path().join(name), name));
-    let archive = dir.path().join("backup.tar").display().to_string();
-    succeeds(machines.ecconfigd(0, &["backup", &archive]));
-    let _watch = Watch(
-        watching.eccfg(&["watch"]).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap(),
-    );
-    machines.list(&[0, 1, 2]);
-    (1..3).for_each(|number| machines.join(number));
-    machines.wait_for_members(0..3);
-    let others = [1, 2].map(|number| key(&machines, number));
-    let trusts_others = |node: &Node| others.iter().all(|key| node.trusts(key));
-    eventually("the nodes know the members", || {
-        pulling.pull().status.success() && trusts_others(&pulling) && trusts_others(&watching)
-    });
-    let assert_nodes_have = |content: &str| {
-        eventually("the nodes have the commit", || {
-            pulling.pull().status.success()
-                && [&pulling, &watching]
-                    .iter()
-                    .all(|node| node.read("conf/default/a.txt") == content)
-        });
-    };
-
-    machines.stop(0);
-    fs::remove_dir_all(machines.all[0].root().join("var/ecconfigd")).unwrap();
-    succeeds(machines.ecconfigd(0, &["restore", &archive]));
-    machines.start(0);
-    eventually("the majority accepts a commit", || {
-        machines.push(1, "default", "default/a.txt", "majority\n").status.success()
-    });
-    assert_nodes_have("majority\n");
-    assert!(trusts_others(&pulling) && trusts_others(&watching));
-
-    // The nodes try the member without a leader first.
-    machines.catch_up(2);
-    machines.kill(0);
-    machines.kill(2);
-    succeeds(machines.ecconfigd(2, &["recover", "--force-new-cluster"]));
-    machines.start(2);
-    succeeds(machines.push(2, "default", "default/a.txt", "recovered\n"));
-    assert_nodes_have("recovered\n");
-    assert!(!pulling.trusts(&others[0]));
-}
-
-#[test]
 fn relocated_node_keeps_its_edits_and_fails_over() {
     let mut machines = Machines::cluster(3);
     let dir = scratch_dir();

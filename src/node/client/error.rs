@@ -86,8 +86,6 @@ pub enum ConnectionError {
     ClosedAfterHandshake(Address),
     NotHttp(Address),
     NotEcconfigd(Address),
-    /// A former member was recovered or restored, or runs on a disk from before the cluster.
-    Standalone(Address),
     ResponseTimeout {
         server: Address,
         timeout: Duration,
@@ -180,9 +178,6 @@ impl ToMessage for ConnectionError {
                 "{server} is not an ecconfigd server, or runs an incompatible version"
             ))
             .note("check the host name and port"),
-            Self::Standalone(server) => {
-                Message::new(format!("{server} was a member of the cluster, but is now standalone"))
-            }
             Self::ResponseTimeout { server, timeout } => Message::new(format!(
                 "{server} did not respond within {} seconds",
                 timeout.as_secs()

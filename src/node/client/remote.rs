@@ -99,11 +99,6 @@ impl Remote {
         self.client.known_members = Some(known);
     }
 
-    /// Sets whether requests fail with [`ConnectionError::Standalone`] if the server responds that it is standalone.
-    pub fn set_expects_cluster(&mut self, expects: bool) {
-        self.client.expects_cluster = expects;
-    }
-
     /// The member list, if the server has sent one since the last call.
     pub fn take_members(&mut self) -> Option<String> {
         self.client.new_members.take()

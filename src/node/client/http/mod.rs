@@ -32,7 +32,7 @@ use self::dial::dial_any;
 use self::request::{HttpRequest, RequestError, RequestStream, SendError};
 use self::response::HttpResponse;
 use crate::limits::{MAX_BUSY_RETRIES, MAX_RETRY_AFTER, RESTART_RETRY_DELAYS};
-use crate::{ConnectionError, Credentials, Error};
+use crate::{Credentials, Error};
 
 pub(crate) struct HttpClient {
     /// `None` only during drop.
@@ -53,8 +53,6 @@ pub(crate) struct HttpClient {
     pub(crate) requires_health: bool,
     /// The tag of the known member list. If set, the server sends its own list whenever the tags differ.
     pub(crate) known_members: Option<u64>,
-    /// Whether the server was last known as a member of a cluster, so that an empty member list is an error.
-    pub(crate) expects_cluster: bool,
     /// A member list from the server that the caller has not taken yet.
     pub(crate) new_members: Option<String>,
 }
@@ -90,7 +88,6 @@ impl HttpClient {
             waits_while_busy: true,
             requires_health: false,
             known_members: None,
-            expects_cluster: false,
             new_members: None,
         })
     }
@@ -131,11 +128,6 @@ impl HttpClient {
         if let Some(list) = members
             && let Some(known) = &mut self.known_members
         {
-            if self.expects_cluster && list.is_empty() {
-                let error = ConnectionError::Standalone(self.address.clone());
-                return Err(RequestError::NotExecuted(error.into()));
-            }
-            self.expects_cluster = !list.is_empty();
             *known = member_list_tag(list);
             self.new_members = Some(list.to_owned());
         }

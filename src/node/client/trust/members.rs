@@ -104,13 +104,6 @@ impl KnownMembers {
             && self.pin_of_origin(trust).is_none()
     }
 
-    /// Whether this server is known as one of several members, so that following it alone would drop the others.
-    pub fn is_one_of_several(&self, server: &PinnedKey) -> bool {
-        let is_member =
-            server.address.to_string() == self.origin || self.keys().any(|key| key == server.key);
-        is_member && self.trusted_keys().any(|(key, _)| key != server.key)
-    }
-
     /// The new state after a trusted server sent `list`. Returns `None` if the list belongs to another cluster, which
     /// can happen because `repo=` may name unrelated servers.
     pub fn updated(&self, list: &str, sender: &PinnedKey, trust: &TrustStore) -> Option<Self> {
@@ -224,8 +217,6 @@ mod tests {
         let updated = learned().updated("", &server(2), &trusting(&[1])).unwrap();
         assert_eq!(updated.keys().collect::<Vec<_>>(), [server(2).key]);
         assert_eq!(hosts(&updated), ["cm2"]);
-        assert!(learned().is_one_of_several(&server(2)) && !updated.is_one_of_several(&server(2)));
-        assert!(!learned().is_one_of_several(&server(8)));
         assert_eq!(updated.tag(), KnownMembers::default().tag());
     }
 

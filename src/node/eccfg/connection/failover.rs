@@ -39,13 +39,6 @@ impl Session {
         key.is_ok_and(|key| stored_trust(&self.layout).is_ok_and(|trust| trust.accepts(key)))
     }
 
-    /// Whether this connection's server is known as one of several members.
-    pub(super) fn knows_as_member(&self, remote: &Remote) -> Result<bool, Error> {
-        let Ok(key) = KeyId::of(remote.certificate()) else { return Ok(false) };
-        let server = PinnedKey { key, address: remote.address().clone() };
-        Ok(self.known_members()?.is_some_and(|known| known.is_one_of_several(&server)))
-    }
-
     /// Stores any member list received since the last call, and returns whether there was one. Errors are ignored.
     pub(crate) fn learn_members(&self, remote: &mut Remote) -> bool {
         let Some(list) = remote.take_members() else { return false };

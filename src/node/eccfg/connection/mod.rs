@@ -120,8 +120,7 @@ impl Session {
     }
 
     /// Runs `request` against each server until one succeeds. Returns that connection and the result. An impaired
-    /// server is used only if no healthy one responds. So is a member that has become standalone, because it may run on
-    /// an old disk, and its empty member list would end the trust in the others.
+    /// server is used only if no healthy one responds.
     ///
     /// # Errors
     /// The error from `request` if another server would fail the same way, otherwise all servers' errors.
@@ -160,7 +159,6 @@ impl Session {
             };
             // Waiting for a busy server pays only if no other is left.
             remote.set_waits_while_busy(untried.is_empty());
-            remote.set_expects_cluster(self.knows_as_member(&remote)?);
 
             match run_request(self, &mut remote, &mut request) {
                 Ok(result) => {
@@ -168,10 +166,6 @@ impl Session {
                     return Ok((remote, result));
                 }
                 Err(error) if !error.is_server_specific() => return Err(error),
-                // After a recovery, it must come before the members that are left without a leader.
-                Err(error) if is_standalone(&error) => {
-                    impaired.insert(0, (remote.address().clone(), error.to_string()));
-                }
                 Err(error) => match impairment(&error) {
                     Some(reason) => impaired.push((remote.address().clone(), reason)),
                     None => {
@@ -205,10 +199,6 @@ impl Session {
                 Ok((remote, result))
             });
             match attempt {
-                // The rejection by a server that has responded says more than an untrusted key on another.
-                Err(error) if error.is_server_specific() && !is_transient(&error) => {
-                    failures.insert(0, error);
-                }
                 Err(error) if error.is_server_specific() => failures.push(error),
                 attempt => return attempt,
             }
@@ -277,11 +267,6 @@ fn run_request<T>(
 fn impairment(error: &Error) -> Option<String> {
     let Error::Remote(error) = error else { return None };
     error.impairment().map(str::to_owned)
-}
-
-fn is_standalone(error: &Error) -> bool {
-    let Error::Remote(client::Error::Connection(reason)) = error else { return false };
-    matches!(**reason, ConnectionError::Standalone(_))
 }
 
 fn is_transient(error: &Error) -> bool {

@@ -44,16 +44,14 @@ pub fn run(session: &mut Session, options: &RegisterOptions) -> Result<RegisterR
     let servers = session.servers(Some(&working_copy))?;
     // A name that is taken counts as success here, so that the connection is kept for replacing its key.
     let mut name_conflict = None;
-    let registered = session.with_failover(&servers, LoginAs::Caller, |remote| {
-        // A recovered server would otherwise get the registration twice, and a join token may work only once.
-        remote.set_expects_cluster(false);
-        match registration.submit(session, remote) {
-            Err(Error::Remote(client::Error::Conflict(reason))) => {
-                name_conflict = Some(reason);
-                Ok(())
-            }
-            submitted => submitted,
+    let registered = session.with_failover(&servers, LoginAs::Caller, |remote| match registration
+        .submit(session, remote)
+    {
+        Err(Error::Remote(client::Error::Conflict(reason))) => {
+            name_conflict = Some(reason);
+            Ok(())
         }
+        submitted => submitted,
     });
     let (mut remote, ()) = registered?;
     if let Some(reason) = name_conflict {
