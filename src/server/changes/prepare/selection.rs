@@ -109,11 +109,13 @@ impl ChangeHistory<'_> {
 
         // Undoing the undo of a stable change brings back what somebody has found wrong, so it has to be named.
         let commits = Vec::from_iter(stopped.iter().flat_map(FoundChange::commits));
-        let undo = stopped.iter().find(|change| {
-            let mut undone = change.record.iter().flat_map(|record| &record.options.reverts);
-            undone.any(|commit| !commits.contains(commit))
-        });
-        if let Some(FoundChange { subcluster, span, .. }) = undo {
+        for FoundChange { subcluster, span, record } in &stopped {
+            let mut undone = record.iter().flat_map(|record| &record.options.reverts);
+            if undone.all(|commit| commits.contains(commit))
+                || is_settings_only(&*self.store.get(subcluster)?, span.first - 1, span.last)?
+            {
+                continue;
+            }
             let revision = span.last;
             return Err(Error::Inapplicable(
                 Message::new(format!(

@@ -104,14 +104,11 @@ fn is_urgent_by_default(
     selector: &ChangeSelector,
     selection: &ChangeSelection,
 ) -> Result<bool, Error> {
-    if selection.is_settings_only
-        || returns_to_stopped(app, selection)?.is_some()
-        || leaves_part_of_a_rollout(app, selection)?
-    {
+    if selection.is_settings_only || returns_to_stopped(app, selection)?.is_some() {
         return Ok(false);
     }
     if matches!(selector, ChangeSelector::After(_)) {
-        return Ok(true);
+        return Ok(!returns_to_untested(app, selection)?);
     }
 
     let state = app.log.state();
@@ -124,6 +121,9 @@ fn is_urgent_by_default(
     }
     if !parts.iter().all(|part| is_stable_everywhere(app, part)) {
         return Ok(true);
+    }
+    if returns_to_untested(app, selection)? {
+        return Ok(false);
     }
 
     // A change without a record has no number, so only its own repository shows whether it is the newest.
@@ -140,21 +140,22 @@ fn is_urgent_by_default(
     Ok(true)
 }
 
-/// Whether the changes went through the waves together with others, which have never passed a wave without them. Blocks.
-fn leaves_part_of_a_rollout(app: &App, selection: &ChangeSelection) -> Result<bool, Error> {
+/// Whether the revision before the changes has passed waves only together with them, as after a quick fix. Blocks.
+fn returns_to_untested(app: &App, selection: &ChangeSelection) -> Result<bool, Error> {
     for part in &selection.parts {
         let Some(first) = part.revisions().last() else { continue };
         let has_change = |release: Release| release.half(&part.subcluster).revision >= first;
+        let mut left_over = Vec::new();
         for reached in reached_by(app, &part.subcluster) {
             let record = history(app, &reached).into_iter().find(|record| {
                 record.outcome == Complete && has_change(record.release) && !has_change(record.base)
             });
-            let Some(record) = record.filter(|record| !record.is_direct) else { continue };
-            for name in [reached.as_str(), GLOBAL] {
-                if remaining_revision(app, selection, &record, name)?.is_some() {
-                    return Ok(true);
-                }
+            if let Some(record) = record.filter(|record| !record.is_direct) {
+                left_over.push(remaining_revision(app, selection, &record, &part.subcluster)?);
             }
+        }
+        if !left_over.is_empty() && left_over.iter().all(Option::is_some) {
+            return Ok(true);
         }
     }
     Ok(false)
