@@ -8,6 +8,7 @@ use ecconfigd_worktree::{Checkout, WorkingCopy, WorkingCopyPaths};
 use rustls::ClientConfig;
 
 use crate::connection::best_effort::try_report;
+use crate::connection::subcluster::authorize_checkout;
 use crate::login::LoginAs;
 use crate::output::events::print_event;
 use crate::session::Session;
@@ -53,7 +54,7 @@ impl AgentHost for Session {
     }
 
     fn authorize_checkout(&self, checkout: &Checkout) -> Result<(), Error> {
-        Ok(Session::authorize_checkout(self, checkout)?)
+        Ok(authorize_checkout(self, checkout)?)
     }
 
     fn has_node_login(&self) -> bool {

@@ -2,7 +2,7 @@
 
 pub mod best_effort;
 mod failover;
-mod subcluster;
+pub mod subcluster;
 pub mod trust;
 
 use std::cell::Cell;
@@ -55,7 +55,7 @@ impl Session {
     ) -> Result<Remote, Error> {
         let servers = self.servers(Some(working_copy))?;
         let request = |remote: &mut Remote| {
-            self.authorize_checkout(working_copy.own_checkout())?;
+            subcluster::authorize_checkout(self, working_copy.own_checkout())?;
             Ok(remote.branch(&checkout.subcluster, BOOT)?)
         };
         let (remote, _) = self.with_failover(&servers, login, request)?;
@@ -87,7 +87,9 @@ impl Session {
                     ],
                 ))
             }
-            None => self.chosen_subcluster(self.working_copy_for_names()?.own_checkout()),
+            None => {
+                subcluster::chosen_subcluster(self, self.working_copy_for_names()?.own_checkout())
+            }
         }
     }
 

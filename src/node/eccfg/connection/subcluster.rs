@@ -13,50 +13,47 @@ use super::trust::is_personal;
 use crate::Error;
 use crate::session::Session;
 
-impl Session {
-    /// Records the node's subcluster, if root has started this command.
-    pub fn pin_subcluster(&self, name: &str) -> Result<(), Error> {
-        if !self.uses_node_files()? {
-            return Ok(());
-        }
-        self.update_root_trust(|root| root.subcluster = Some(inert(name)))
+/// Records the node's subcluster, if root has started this command.
+pub fn pin_subcluster(session: &Session, name: &str) -> Result<(), Error> {
+    if !session.uses_node_files()? {
+        return Ok(());
     }
+    session.update_root_trust(|root| root.subcluster = Some(inert(name)))
+}
 
-    /// Fails if a person is logged in, and the checkout's subcluster is not [the chosen one](Self::chosen_subcluster).
-    pub fn authorize_checkout(&self, checkout: &Checkout) -> Result<(), Error> {
-        if self.known_credentials().is_some_and(is_personal) {
-            self.chosen_subcluster(checkout)?;
-        }
-        Ok(())
+/// Fails if a person is logged in, and the checkout's subcluster is not [the chosen one](chosen_subcluster).
+pub fn authorize_checkout(session: &Session, checkout: &Checkout) -> Result<(), Error> {
+    if session.known_credentials().is_some_and(is_personal) {
+        chosen_subcluster(session, checkout)?;
     }
+    Ok(())
+}
 
-    /// The checkout's subcluster. On a node, root must have recorded it, or `--subcluster` must name it.
-    pub fn chosen_subcluster(&self, checkout: &Checkout) -> Result<String, Error> {
-        let name = inert(&checkout.subcluster);
-        // The checkout in the directory `global` does not take its name from a file.
-        if checkout.prefix.is_empty()
-            && self.options.subcluster.as_ref() != Some(&checkout.subcluster)
-            && self.uses_node_files()?
-            && let Some(pinned) = RootTrust::load(&self.layout)?.subcluster
-            && pinned != name
-        {
-            return Err(Error::refused(
-                Message::new(format!("this node is set up for subcluster {pinned}, not {name}"))
-                    .note(format!(
-                        "cluster.boot or the working copy names {name}, and ecuser can edit both"
-                    )),
-                [
-                    &format!(
-                        "to use {pinned}, set cluster_name={pinned} in cluster.boot, and run `eccfg pull`"
-                    ),
-                    &format!(
-                        "only if you are moving this node, run `eccfg register --subcluster {name}` as root"
-                    ),
-                ],
-            ));
-        }
-        Ok(checkout.subcluster.clone())
+/// The checkout's subcluster. On a node, root must have recorded it, or `--subcluster` must name it.
+pub fn chosen_subcluster(session: &Session, checkout: &Checkout) -> Result<String, Error> {
+    let name = inert(&checkout.subcluster);
+    // The checkout in the directory `global` does not take its name from a file.
+    if checkout.prefix.is_empty()
+        && session.options.subcluster.as_ref() != Some(&checkout.subcluster)
+        && session.uses_node_files()?
+        && let Some(pinned) = RootTrust::load(&session.layout)?.subcluster
+        && pinned != name
+    {
+        return Err(Error::refused(
+            Message::new(format!("this node is set up for subcluster {pinned}, not {name}")).note(
+                format!("cluster.boot or the working copy names {name}, and ecuser can edit both"),
+            ),
+            [
+                &format!(
+                    "to use {pinned}, set cluster_name={pinned} in cluster.boot, and run `eccfg pull`"
+                ),
+                &format!(
+                    "only if you are moving this node, run `eccfg register --subcluster {name}` as root"
+                ),
+            ],
+        ));
     }
+    Ok(checkout.subcluster.clone())
 }
 
 /// The name in a form that is safe in root's file and in a hint's command. A valid one stays as it is.

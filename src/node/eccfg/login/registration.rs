@@ -9,6 +9,7 @@ use hyper::Method;
 
 use super::password::first_line;
 use crate::Error;
+use crate::connection::subcluster::pin_subcluster;
 use crate::session::Session;
 
 /// The token argument that means "read the token from standard input".
@@ -77,7 +78,7 @@ impl Registration {
         let path = format!("/nodes/{}/key?{}", percent_encode(&self.name), query.join("&"));
         remote.call::<Done>(Method::PUT, &path)?;
         NodeIdentity::confirm(&session.layout)?;
-        subcluster.map_or(Ok(()), |name| session.pin_subcluster(&name))
+        subcluster.map_or(Ok(()), |name| pin_subcluster(session, &name))
     }
 
     /// Like [`Self::submit`], but replaces any key that is registered under the name.

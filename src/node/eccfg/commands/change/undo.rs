@@ -12,6 +12,7 @@ use crate::commands::{changes, proposals};
 use crate::commit::Submitter;
 use crate::commit::request::RequestedChange;
 use crate::commit::submission::CommitSubmission;
+use crate::connection::subcluster::chosen_subcluster;
 use crate::history::plain_number;
 use crate::login::LoginAs;
 use crate::outcome::Completion;
@@ -142,7 +143,7 @@ fn subcluster(session: &Session, is_global: bool) -> Result<String, Error> {
     }
     match session.working_copy_for_names() {
         Ok(own) if session.options.subcluster.is_none() => {
-            session.chosen_subcluster(own.locate(&own.paths.scope).0)
+            chosen_subcluster(session, own.locate(&own.paths.scope).0)
         }
         _ => session.subcluster_or_own(None),
     }

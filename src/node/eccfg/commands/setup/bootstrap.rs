@@ -22,6 +22,7 @@ use super::{cluster_boot_file, found_files};
 use crate::Error;
 use crate::cli::args::BootstrapOptions;
 use crate::cli::caller_files::CallerFiles;
+use crate::connection::subcluster::pin_subcluster;
 use crate::connection::trust::trust_server;
 use crate::output::changes;
 use crate::session::Session;
@@ -83,7 +84,7 @@ fn set_up_node(
     let origin = format!("https://{}", enrollment.remote.address());
     // Another eccfg may have bootstrapped while this one waited for the lock.
     ensure_no_working_copy(paths)?;
-    session.pin_subcluster(subcluster)?;
+    pin_subcluster(session, subcluster)?;
     let mut working_copy = WorkingCopy::create(&lock, paths, subcluster, &origin)?;
     lock::recover(session.agent(), &lock, &mut working_copy)?;
 

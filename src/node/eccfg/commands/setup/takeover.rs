@@ -18,6 +18,7 @@ use super::enrollment::{Enrollment, prepare_registration};
 use crate::Error;
 use crate::cli::args::{NodeTakeoverOptions, VerificationOptions};
 use crate::cli::caller_files::CallerFiles;
+use crate::connection::subcluster::pin_subcluster;
 use crate::connection::trust::trust_server;
 use crate::history::History;
 use crate::output::changes;
@@ -116,7 +117,7 @@ fn convert(
     if WorkingCopy::exists_at(paths)? {
         return Ok(());
     }
-    session.pin_subcluster(&subcluster)?;
+    pin_subcluster(session, &subcluster)?;
     let mut working_copy = WorkingCopy::create(
         &lock,
         paths,
