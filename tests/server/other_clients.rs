@@ -8,8 +8,8 @@ use std::sync::Mutex;
 
 use crate::fixture::{Server, fails, succeeds};
 
-const PYTHON_PACKAGES: [&str; 2] = ["dulwich==1.2.21", "pygit2==1.21.0"];
-const NODE_PACKAGE: &str = "isomorphic-git@1.44.11";
+const PYTHON_PACKAGES: [&str; 2] = ["dulwich==1.2.22", "pygit2==1.21.1"];
+const NODE_PACKAGE: &str = "isomorphic-git@1.47.2";
 static INSTALLING: Mutex<()> = Mutex::new(());
 
 #[test]
