@@ -22,7 +22,7 @@ jobs:
     # The tests need root on Debian, create namespaces and run scripts in /dev/shm. They also mount overlays, whose
     # directories cannot be on the container's own overlay.
     container: &debian
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init --tmpfs /dev/shm:exec --volume /tmp --volume /var/cache
     steps:
       - &checkout
@@ -77,7 +77,7 @@ jobs:
     if: *scheduled
     runs-on: ubuntu-24.04
     timeout-minutes: 30
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     steps:
       - *checkout
       - run: cargo install --locked --debug cargo-deny@^0.19

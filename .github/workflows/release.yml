@@ -17,7 +17,7 @@ jobs:
     runs-on: ubuntu-24.04
     # Each of the two optimized builds takes 50 minutes of CPU time. A hosted runner ends a job after six hours.
     timeout-minutes: 300
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     permissions:
       contents: read
     steps:

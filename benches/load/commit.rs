@@ -97,7 +97,7 @@ impl Source {
         let content = [old.content(), format!("# {name} {}\n", parent.id()).as_bytes()].concat();
         let blob = repository.blob(&content)?;
         let tree = TreeUpdateBuilder::new()
-            .upsert(path, blob, FileMode::Blob)
+            .upsert(path, blob, FileMode::Blob)?
             .create_updated(repository, &tree)?;
         let tree = repository.find_tree(tree)?;
         let signature = Signature::now("bench", "bench@localhost")?;

@@ -15,8 +15,8 @@ fn password_set_on_one_member_works_on_all() {
             "secret\n",
         ),
     );
-    for number in 0..3 {
-        let server = machines.all[number].running();
+    for machine in &machines.all {
+        let server = machine.running();
         eventually("the password is replicated", || {
             let curl = server.curl_anonymous("/config/").args(["--user", "editor:secret"]);
             curl.send().status == 200

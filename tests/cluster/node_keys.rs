@@ -51,8 +51,8 @@ impl Node {
 fn key_registration_revocation_and_replacement_take_effect_on_all_members() {
     let mut machines = Machines::cluster(3);
     let node = Node::bootstrap(&machines, 0);
-    for number in 1..3 {
-        let server = machines.all[number].running();
+    for machine in &machines.all[1..] {
+        let server = machine.running();
         let apache = server.certificate().parent().unwrap().to_owned();
         let fingerprint = ecconfigd_tls::fingerprint(&apache).unwrap().to_string();
         let trust = ["trust", "--fingerprint", &fingerprint, &server.address.to_string()];

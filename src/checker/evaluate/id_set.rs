@@ -38,7 +38,7 @@ pub struct IdSet<T> {
 }
 
 /// The checks combine sets for every stanza, and up to 256 nodes need no allocation for that.
-type Words = SmallVec<[u64; 4]>;
+type Words = SmallVec<u64, 4>;
 
 impl<T: SetMember> IdSet<T> {
     /// Adds a member.
@@ -106,10 +106,9 @@ impl<T: SetMember> IdSet<T> {
     }
 
     fn combined(&self, other: &Self, combine: impl Fn(u64, u64) -> u64) -> Self {
-        let mut words = Words::from_elem(0, self.words.len().max(other.words.len()));
-        for (index, word) in words.iter_mut().enumerate() {
-            *word = combine(self.word(index), other.word(index));
-        }
+        let length = self.words.len().max(other.words.len());
+        let mut words: Words =
+            (0..length).map(|index| combine(self.word(index), other.word(index))).collect();
         trim(&mut words);
         Self { words, member: PhantomData }
     }
@@ -165,7 +164,7 @@ impl<T> SubAssign<&Self> for IdSet<T> {
 
 impl<T: 'static> IdSet<T> {
     /// The set without members.
-    pub const EMPTY: &'static Self = &Self { words: Words::new_const(), member: PhantomData };
+    pub const EMPTY: &'static Self = &Self { words: Words::new(), member: PhantomData };
 }
 
 impl<T> Default for IdSet<T> {

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::OnceLock;
 
 use ecconfigd_base::files::opened_path;
-use git2::{ConfigLevel, Error, Repository};
+use git2::{Config, ConfigLevel, Error, Repository};
 use rustix::fs::{MemfdFlags, memfd_create};
 
 /// Size limit of libgit2's object cache across all repositories, in bytes.
@@ -71,7 +71,8 @@ pub fn open_without_sync(path: &Path) -> Result<Repository, Error> {
 fn open_with(path: &Path, settings: &Option<File>, sync: bool) -> Result<Repository, Error> {
     let repository = Repository::open_bare(path)?;
     let mut config = repository.config()?;
-    // libgit2 reads configuration only from files.
+    check_format(&config)?;
+    // libgit2 can add only a file to the configuration of a repository.
     if let Some(file) = settings {
         config.add_file(&opened_path(file), ConfigLevel::App, true)?;
     }
@@ -79,6 +80,19 @@ fn open_with(path: &Path, settings: &Option<File>, sync: bool) -> Result<Reposit
         Ok(synced) if synced == sync => Ok(repository),
         _ => Err(Error::from_str("cannot configure libgit2; check that /proc is mounted")),
     }
+}
+
+/// libgit2 opens other formats too, but our own code reads and writes 20-byte IDs, and refs as files.
+fn check_format(config: &Config) -> Result<(), Error> {
+    let formats = [("extensions.objectFormat", "sha1"), ("extensions.refStorage", "files")];
+    for (key, supported) in formats {
+        if let Ok(format) = config.get_string(key)
+            && format != supported
+        {
+            return Err(Error::from_str(&format!("{key} is {format}, but must be {supported}")));
+        }
+    }
+    Ok(())
 }
 
 fn settings(sync: bool) -> Option<File> {
@@ -109,8 +123,8 @@ fn set_object_cache() -> Result<(), Error> {
 /// service's sandbox. Also disables the ownership check, leaving access control to the file system.
 #[expect(unsafe_code, reason = "libgit2 does not synchronize access to these options")]
 fn ignore_system_config() -> Result<(), Error> {
-    use git2::ConfigLevel::{Global, ProgramData, System, XDG};
-    for level in [ProgramData, System, XDG, Global] {
+    use git2::ConfigLevel::{Global, System, XDG};
+    for level in [System, XDG, Global] {
         // SAFETY: no other thread uses libgit2 yet.
         unsafe { git2::opts::set_search_path(level, "") }?;
     }
@@ -120,7 +134,32 @@ fn ignore_system_config() -> Result<(), Error> {
 
 #[cfg(test)]
 mod tests {
+    use git2::{ObjectFormat, RefFormat, RepositoryInitOptions};
+
     use super::*;
+
+    #[test]
+    fn only_sha1_with_refs_as_files_is_opened() {
+        for (objects, refs, expected) in [
+            (ObjectFormat::Sha1, RefFormat::Files, None),
+            (
+                ObjectFormat::Sha256,
+                RefFormat::Files,
+                Some("extensions.objectFormat is sha256, but must be sha1"),
+            ),
+            (
+                ObjectFormat::Sha1,
+                RefFormat::Reftable,
+                Some("extensions.refStorage is reftable, but must be files"),
+            ),
+        ] {
+            let dir = tempfile::tempdir().unwrap();
+            let mut options = RepositoryInitOptions::new();
+            options.bare(true).object_format(objects).ref_format(refs);
+            Repository::init_opts(dir.path(), &options).unwrap();
+            assert_eq!(open(dir.path()).err().as_ref().map(Error::message), expected);
+        }
+    }
 
     #[test]
     fn sync_and_reflog_settings_override_the_repository_config() {

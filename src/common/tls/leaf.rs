@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::str::FromStr;
 use std::time::SystemTime;
 
+use data_encoding::HEXLOWER_PERMISSIVE;
 use ecconfigd_base::message::{Message, ToMessage};
 use rustls::pki_types::CertificateDer;
 use sha2::{Digest, Sha256};
@@ -60,15 +61,8 @@ impl FromStr for Fingerprint {
             _ => named,
         };
         let digits: Vec<u8> = digits.bytes().filter(|byte| *byte != b':').collect();
-        let mut bytes = [0; 32];
-        if digits.len() != 2 * bytes.len() || !digits.iter().all(u8::is_ascii_hexdigit) {
-            return Err(bad());
-        }
-        for (byte, pair) in bytes.iter_mut().zip(digits.chunks_exact(2)) {
-            let pair = std::str::from_utf8(pair).map_err(|_| bad())?;
-            *byte = u8::from_str_radix(pair, 16).map_err(|_| bad())?;
-        }
-        Ok(Self(bytes))
+        let bytes = HEXLOWER_PERMISSIVE.decode(&digits).map_err(|_| bad())?;
+        Ok(Self(bytes.try_into().map_err(|_| bad())?))
     }
 }
 

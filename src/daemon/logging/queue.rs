@@ -77,7 +77,7 @@ impl<T: Send + 'static> Queue<T> {
     pub(super) fn push(&self, level: Level, message: T) {
         let limit = if level <= Level::INFO { CAPACITY } else { VERBOSE_CAPACITY };
         let reserve = |length| (length < limit).then_some(length + 1);
-        let reserved = self.backlog.0.fetch_update(Ordering::AcqRel, Ordering::Acquire, reserve);
+        let reserved = self.backlog.0.try_update(Ordering::AcqRel, Ordering::Acquire, reserve);
         if reserved.is_err() || self.sender.send(message).is_err() {
             self.dropped.inc();
         }

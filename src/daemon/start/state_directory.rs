@@ -58,7 +58,7 @@ pub(crate) fn guard(layout: &Layout) -> Result<(), Failure> {
     let exit = move || {
         // If the runtime directory is missing, systemd is not in use and will not restart the server.
         let _ = fs::write(marker, "");
-        failure.report();
+        let _ = failure.report();
         logging::flush();
         process::exit(failure.code().into());
     };

@@ -293,7 +293,7 @@ impl Checkout {
 /// Creates a repository that stores files byte for byte, regardless of the user's git configuration.
 fn create_repository(directory: &Path, subcluster: &str) -> Result<Repository, Error> {
     let mut options = RepositoryInitOptions::new();
-    options.bare(true).external_template(false).initial_head(BOOT);
+    options.bare(true).external_template(false).initial_head(BOOT)?;
     let repository = Repository::init_opts(directory, &options)?;
     // The history may contain private keys.
     restrict_directory(&directory.join("objects"))?;

@@ -66,7 +66,8 @@ pub(crate) fn xml(text: &str) -> Option<Diagnostic> {
     if xml_expansion(text) > MAX_EXPANSION {
         return Some(not_checked("it has too many entity references or namespaces"));
     }
-    let options = ParsingOptions { allow_dtd: true, nodes_limit: MAX_NODES, entity_resolver: None };
+    let options =
+        ParsingOptions { allow_dtd: true, nodes_limit: MAX_NODES, ..ParsingOptions::default() };
     let error = match Document::parse_with_options(text, options) {
         // An entity may be defined in a file that is not read here.
         Ok(_) | Err(Error::UnknownEntityReference(..)) => return None,

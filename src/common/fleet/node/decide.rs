@@ -283,8 +283,7 @@ impl NodeMemory {
         let is_edited = live.files == self.current.files && !live.is_same(self.current);
         // Without the edits that a bootstrap has found, only the templates may be left.
         let is_bare = facts.templates == Some(live.files) && !live.is_modified();
-        Some(live)
-            .filter(|_| is_edited && !is_bare && !self.is_withdrawn(live) && self.may_try(live))
+        (is_edited && !is_bare && !self.is_withdrawn(live) && self.may_try(live)).then_some(live)
     }
 
     fn may_try(&self, tree: NodeTree) -> bool {

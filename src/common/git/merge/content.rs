@@ -79,9 +79,9 @@ fn merge_lines(
     let _guard = ONE_AT_A_TIME.lock();
     let mut options = MergeFileOptions::new();
     options
-        .ancestor_label("base")
-        .our_label("local")
-        .their_label("upstream")
+        .ancestor_label("base")?
+        .our_label("local")?
+        .their_label("upstream")?
         .marker_size(marker_size)
         .style_diff3(base.is_some());
     let empty = FileVersion { id: repository.blob(b"")?, mode: FILE };

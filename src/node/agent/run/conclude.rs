@@ -113,7 +113,7 @@ impl Run<'_> {
         rejection.is_reverted = self.live.tree.files != tree.files;
         if tree.release != assignment.stable {
             rejection.rollout = Some(self.working_copy.own_checkout().subcluster.clone());
-            rejection.stable = Some(assignment.stable).filter(|_| assignment.is_in_wave);
+            rejection.stable = assignment.is_in_wave.then_some(assignment.stable);
         }
         Error::Rejected { rejection: Box::new(rejection), is_repeat }
     }

@@ -34,7 +34,7 @@ impl<'a> IncomingPack<'a> {
     /// Every object that the pack references must be in the pack or in `known`.
     pub(crate) fn begin(
         repository: &Repository,
-        known: Option<&Odb<'a>>,
+        known: Option<&'a Odb<'a>>,
         mut on_progress: impl FnMut(git2::Progress<'_>) + 'a,
     ) -> Result<Self, Error> {
         let objects = repository.commondir().join("objects");

@@ -60,9 +60,9 @@ impl PatchFormat {
     ) -> Result<PaintedText, Error> {
         let mut options = DiffOptions::new();
         let prefix = checkout.prefix;
-        options.old_prefix(format!("a/{prefix}")).new_prefix(format!("b/{prefix}"));
+        options.old_prefix(format!("a/{prefix}"))?.new_prefix(format!("b/{prefix}"))?;
         if !path.is_empty() {
-            options.pathspec(path).disable_pathspec_match(true);
+            options.pathspec(path)?.disable_pathspec_match(true);
         }
         let repository = &checkout.repository;
         let compare = |options: &mut DiffOptions| {

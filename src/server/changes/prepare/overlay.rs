@@ -54,11 +54,11 @@ fn with_secrets(
     }
     let path = |name: &str| format!("{name}{}", secret_path::SUFFIX);
     for name in same {
-        update.remove(path(name));
+        update.remove(path(name))?;
     }
     for (name, ciphertext) in reencrypted {
         let mode = new_objects::blob_mode(tree.get_path(path(name).as_ref())?.filemode());
-        update.upsert(path(name), repository.blob(ciphertext.as_bytes())?, mode);
+        update.upsert(path(name), repository.blob(ciphertext.as_bytes())?, mode)?;
     }
     Ok(update.create_updated(repository, &tree)?)
 }

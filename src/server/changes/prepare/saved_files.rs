@@ -74,7 +74,7 @@ fn write_commit(
     let mut changed = Vec::new();
     for (index, file) in files.iter().enumerate() {
         let blob = repository.blob(&file.content)?;
-        update.upsert(&*file.path, blob, FileMode::Blob);
+        update.upsert(&*file.path, blob, FileMode::Blob)?;
         let is_same =
             |old: TreeEntry<'_>| old.id() == blob && old.filemode() == i32::from(FileMode::Blob);
         if !before.get_path(Path::new(&file.path)).is_ok_and(is_same) {

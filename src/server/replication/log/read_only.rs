@@ -6,7 +6,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use parking_lot::Mutex;
-use redb::{Builder, Database, Error, StorageBackend};
+use redb::{BackendError, Builder, Database, Error, StorageBackend};
 
 use super::checksum;
 use super::tables::{self, CACHE_BYTES, METADATA, Row};
@@ -88,16 +88,16 @@ struct Changes {
 }
 
 impl StorageBackend for Overlay {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.changes.lock().length)
     }
 
     /// Reads from the real file, and then lays the writes in memory over the result.
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let changes = self.changes.lock();
         let end = offset.saturating_add(out.len() as u64);
         if end > changes.length {
-            return Err(io::ErrorKind::UnexpectedEof.into());
+            return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
         }
 
         // What was truncated, or lies beyond the real file, reads as zeros.
@@ -117,7 +117,7 @@ impl StorageBackend for Overlay {
         Ok(())
     }
 
-    fn set_len(&self, length: u64) -> io::Result<()> {
+    fn set_len(&self, length: u64) -> Result<(), BackendError> {
         let mut changes = self.changes.lock();
         changes.length = length;
         changes.length_in_file = changes.length_in_file.min(length);
@@ -127,11 +127,11 @@ impl StorageBackend for Overlay {
         Ok(())
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         self.changes.lock().writes.push((offset, data.to_vec()));
         Ok(())
     }

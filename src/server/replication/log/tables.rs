@@ -90,7 +90,7 @@ pub(super) fn write(database: &Database, change: LogChange<'_>, rows: &[Row]) ->
                 log.insert(index, checksum::add(entry).as_slice())?;
             }
         }
-        LogChange::Remove { from, to } => log.retain_in::<u64, _>(from..=to, |_, _| false)?,
+        LogChange::Remove { from, to } => log.retain_in(from..=to, |_, _| false)?,
     }
     drop(log);
 
@@ -135,7 +135,7 @@ pub(super) fn entries(
     range: impl RangeBounds<u64>,
 ) -> Result<Vec<Vec<u8>>, Error> {
     let log = database.begin_read()?.open_table(LOG)?;
-    let entries = log.range::<u64>(range)?;
+    let entries = log.range((range.start_bound().cloned(), range.end_bound().cloned()))?;
     entries.map(|entry| Ok(entry?.1.value().to_vec())).collect()
 }
 

@@ -366,7 +366,7 @@ pub(super) fn write_error(error: std::io::Error) -> Error {
 
 #[cfg(test)]
 mod tests {
-    use std::io::{BufReader, Write as _};
+    use std::io::BufReader;
 
     use flate2::Compression;
     use flate2::write::ZlibEncoder;

@@ -182,7 +182,7 @@ mod tests {
                 repository.find_tree(repository.treebuilder(None).unwrap().write().unwrap());
             let mut update = TreeUpdateBuilder::new();
             for (path, id, mode) in files {
-                update.upsert(*path, *id, *mode);
+                update.upsert(*path, *id, *mode).unwrap();
             }
             update.create_updated(&repository, &empty.unwrap()).unwrap()
         };

@@ -43,8 +43,9 @@ impl RevisionFile {
             saved = 0;
             checksum = Crc::new();
         }
-        let commit = |id| Oid::from_bytes(id).expect("the slice has the length of an id");
-        (Self { path, saved, checksum }, ids.chunks_exact(ID).map(commit).collect())
+        let commit =
+            |id: &[u8; ID]| Oid::from_bytes(id).expect("the array has the length of an id");
+        (Self { path, saved, checksum }, ids.as_chunks().0.iter().map(commit).collect())
     }
 
     /// Writes the commits after the first `kept`. On failure, the next startup rebuilds them from the history.

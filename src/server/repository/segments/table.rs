@@ -61,9 +61,9 @@ impl Table {
         if Sha1::digest(content)[..] != hash[..] {
             return Err(corrupt());
         }
-        let mut ids = content
-            .chunks_exact(HASH)
-            .map(|id| Oid::from_bytes(id).expect("the slice has the length of an id"));
+        let (ids, _) = content.as_chunks::<HASH>();
+        let mut ids =
+            ids.iter().map(|id| Oid::from_bytes(id).expect("the array has the length of an id"));
         let mut list = |count: usize| ids.by_ref().take(count).collect::<Vec<_>>();
         let all = list(footer.ids);
         let bases = list(footer.bases);

@@ -88,7 +88,7 @@ pub(super) fn create_repository(
 /// Initializes a repository, or recreates its missing files.
 pub(crate) fn create_files(path: &Path, name: &str) -> Result<(), Error> {
     let mut options = RepositoryInitOptions::new();
-    options.bare(true).external_template(false).initial_head("boot");
+    options.bare(true).external_template(false).initial_head("boot")?;
     let repository = Repository::init_opts(path, &options)?;
     let mut config = repository.config()?;
     config.set_bool("core.logAllRefUpdates", true)?;

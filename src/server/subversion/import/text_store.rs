@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io;
+use std::iter::zip;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
@@ -107,11 +108,10 @@ impl TextStore {
 /// The lengths of the common prefix and suffix of two texts, rounded down to full blocks.
 pub fn common_ends(old: &[u8], new: &[u8]) -> (usize, usize) {
     const BLOCK: usize = 16;
-    let is_same = |(old_block, new_block): &(&[u8], &[u8])| old_block == new_block;
-    let prefix =
-        BLOCK * old.chunks_exact(BLOCK).zip(new.chunks_exact(BLOCK)).take_while(is_same).count();
-    let ends = old[prefix..].rchunks_exact(BLOCK).zip(new[prefix..].rchunks_exact(BLOCK));
-    (prefix, BLOCK * ends.take_while(is_same).count())
+    let starts = zip(old.as_chunks::<BLOCK>().0, new.as_chunks::<BLOCK>().0);
+    let prefix = BLOCK * starts.take_while(|(old, new)| old == new).count();
+    let ends = zip(old[prefix..].rchunks_exact(BLOCK), new[prefix..].rchunks_exact(BLOCK));
+    (prefix, BLOCK * ends.take_while(|(old, new)| old == new).count())
 }
 
 #[cfg(test)]

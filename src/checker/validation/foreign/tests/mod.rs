@@ -92,7 +92,7 @@ fn deep_nesting_does_not_overflow_the_stack() {
         let deeply_nested = text.repeat(100_000);
         diagnostics("a.lua", &deeply_nested);
         diagnostics("a.lua", &text.repeat(190));
-        diagnostics("a.lua", &format!("x={}", &text.replace("a=", "").repeat(190)));
+        diagnostics("a.lua", &format!("x={}", text.replace("a=", "").repeat(190)));
     }
     assert_eq!(diagnostics("a.json", &"[".repeat(100_000)).len(), 1);
     assert_eq!(diagnostics("a.xml", &"<a>".repeat(100_000)).len(), 1);

@@ -420,7 +420,9 @@ impl TestSite {
         let mut update = TreeUpdateBuilder::new();
         match change {
             Some((path, Some(text))) => {
-                update.upsert(path, repository.blob(text.as_bytes()).unwrap(), FileMode::Blob);
+                update
+                    .upsert(path, repository.blob(text.as_bytes()).unwrap(), FileMode::Blob)
+                    .unwrap();
             }
             Some((path, None)) if tree.get_path(path.as_ref()).is_ok() => _ = update.remove(path),
             _ => {}
