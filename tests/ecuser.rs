@@ -222,6 +222,32 @@ mod node {
 
     /// The impostor does not know the password, so exit code 5 (untrusted) shows that it was not sent.
     #[test]
+    fn ecuser_cannot_find_what_root_fetches_from_another_subcluster() {
+        assert_no_escalation(
+            r#"
+            cd /
+            as_ecuser "$sbin/ecconfigd" --listen 127.0.0.1:2027 2>/dev/null &
+            until "$sbin/ecconfigd" ping; do sleep 0.1; done
+            ECCFG_PASSWORD=$(sed -n 's/^admin //p' /var/ecconfigd/initial-passwords)
+            export ECCFG_PASSWORD ECCFG_USERNAME=admin TMPDIR=/run/temporary
+            mkdir -m 1777 "$TMPDIR"
+            "$bin/eccfg" bootstrap --node-name mta1 localhost
+            seq 200000 >"$etc/conf/default/large.txt"
+            "$bin/eccfg" commit --add-all -m Large
+            "$bin/eccfg" subcluster copy --with-history default west
+
+            # The command keeps its checkout while the pipe is full.
+            "$bin/eccfg" cat --subcluster west -r HEAD default/large.txt | {
+                read -r
+                test -n "$(find /run -name large.txt)"
+                test -z "$(as_ecuser find /run -name large.txt)"
+                cat >/dev/null
+            }
+            test -z "$(find /run -name large.txt)""#,
+        );
+    }
+
+    #[test]
     fn password_goes_only_to_servers_that_root_has_verified() {
         assert_no_escalation(
             r#"

@@ -97,6 +97,11 @@ impl Layout {
         self.root.join("run/eccfg-helper.sock")
     }
 
+    /// Where root's eccfg keeps what it fetches from other subclusters while it runs: `/run/eccfg-fetched`.
+    pub fn fetched(&self) -> PathBuf {
+        self.root.join("run/eccfg-fetched")
+    }
+
     /// The latest report from each node: `/var/ecconfigd/nodes`.
     pub fn nodes(&self) -> PathBuf {
         self.state().join("nodes")

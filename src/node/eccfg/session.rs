@@ -1,8 +1,9 @@
 //! State shared by all commands: paths, node settings and output.
 
 use std::cell::{OnceCell, RefCell};
-use std::fs::File;
+use std::fs::{File, Permissions};
 use std::io::{self, IsTerminal};
+use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
 use ecconfigd_agent::{AgentState, Context, NodeEnvironment, lock};
@@ -32,6 +33,8 @@ pub struct Session {
     pub user: Option<UserContext>,
     /// Stands in for the working copy if that is missing, or belongs to another subcluster than the command's.
     pub temporary_checkout: Option<TemporaryCheckout>,
+    /// The parent of each [`Self::private_directory`].
+    pub temporary_files: PathBuf,
     /// The key to present to servers instead of the one that belongs to the credentials.
     pub presented_key: Option<NodePrivateKey>,
     /// Set if root has started eccfg on a machine without a cluster.boot.
@@ -79,6 +82,7 @@ impl Session {
             options,
             user: None,
             temporary_checkout: None,
+            temporary_files: std::env::temp_dir(),
             presented_key: None,
             new_cluster_boot: None,
             root_trust: None,
@@ -88,6 +92,20 @@ impl Session {
             agent_result: RefCell::default(),
             environment: NodeEnvironment::default(),
         })
+    }
+
+    /// Creates a temporary directory for files that only the caller may read. If root has switched to the service user,
+    /// only its name keeps that user's other processes out, and the names from `tempfile` can be guessed.
+    pub fn private_directory(&self) -> Result<TempDir, Error> {
+        let create = || {
+            let name = format!("eccfg-{:016x}-", getrandom::u64()?);
+            let private = Permissions::from_mode(0o700);
+            tempfile::Builder::new()
+                .prefix(&name)
+                .permissions(private)
+                .tempdir_in(&self.temporary_files)
+        };
+        create().map_err(Error::file(&self.temporary_files))
     }
 
     /// The context for calls into the agent.

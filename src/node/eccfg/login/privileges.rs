@@ -2,9 +2,9 @@
 //!
 //! That user must own the working copy, because it updates the files without root privileges.
 
-use std::fs::{self, DirEntry, Metadata, OpenOptions, Permissions};
+use std::fs::{self, DirBuilder, DirEntry, Metadata, OpenOptions, Permissions};
 use std::io;
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, chown};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt, chown};
 use std::path::Path;
 
 use ecconfigd_accounts::SERVICE;
@@ -87,9 +87,20 @@ fn become_service_user(session: &mut Session, writes_server_files: bool) -> Resu
             chown_if_safe(tree, &user).map_err(Error::file(tree))?;
         }
     }
+    session.temporary_files = layout.fetched();
+    // The units have a read-only /run, and do not need the directory. A command that does reports its absence.
+    let _ = create_unlistable(&session.temporary_files, &user);
     let second = if writes_server_files { layout.server_user() } else { SERVICE.to_owned() };
     let second = User::from_name(&second).map_err(user_error)?;
     files::become_user_with_second(&user, second.as_ref().unwrap_or(&user)).map_err(user_error)
+}
+
+/// Creates a directory in which the user can create files, but can neither list nor watch them.
+fn create_unlistable(directory: &Path, user: &User) -> io::Result<()> {
+    const WRITE_AND_SEARCH_FOR_GROUP: u32 = 0o730;
+    DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
+    chown(directory, None, Some(user.gid.as_raw()))?;
+    fs::set_permissions(directory, Permissions::from_mode(WRITE_AND_SEARCH_FOR_GROUP))
 }
 
 /// Runs `work` as the owner of the server's files, who may not be the owner of the node's.

@@ -55,7 +55,7 @@ fn compare_nodes(
 ) -> Result<(), Error> {
     let rows = remote.nodes(None)?.rows;
     let known = profiles(rows.clone());
-    let mut scratch = ScratchRepository::new()?;
+    let mut scratch = ScratchRepository::new(session)?;
     let mut fetch = |name: &str, revision: &str| -> Result<_, Error> {
         let profile = profile_of(name, &known, &[], &mut Vec::new()).map_err(|error| {
             Error::refused(
@@ -117,7 +117,7 @@ pub fn run(
     }
 
     let remote = &mut remote;
-    let mut scratch = ScratchRepository::new()?;
+    let mut scratch = ScratchRepository::new(session)?;
     let from = scratch.fetch(session, remote, &heads, from_name, from_revision)?;
     let to = scratch.fetch(session, remote, &heads, to_name, to_revision)?;
     let mut before = scratch.files(from)?;

@@ -6,8 +6,6 @@ pub mod compare;
 mod copy;
 
 use std::fmt;
-use std::fs::Permissions;
-use std::os::unix::fs::PermissionsExt;
 
 use ecconfigd_api::SubclusterRevision;
 use ecconfigd_base::message::Message;
@@ -70,10 +68,8 @@ struct ScratchRepository {
 }
 
 impl ScratchRepository {
-    fn new() -> Result<Self, Error> {
-        let private = Permissions::from_mode(0o700);
-        let directory = tempfile::Builder::new().prefix("eccfg-").permissions(private).tempdir();
-        let directory = directory.map_err(Error::file(&std::env::temp_dir()))?;
+    fn new(session: &Session) -> Result<Self, Error> {
+        let directory = session.private_directory()?;
         let checkout = Checkout::without_tree(directory.path(), "")?;
         Ok(Self { checkout, known: Vec::new(), _directory: directory })
     }
@@ -134,7 +130,7 @@ pub fn find_revision(
         return Ok(number);
     }
     let heads = remote.confirmed_subclusters(&[subcluster])?;
-    let mut scratch = ScratchRepository::new()?;
+    let mut scratch = ScratchRepository::new(session)?;
     let newest = scratch.fetch(session, remote, &heads, subcluster, "HEAD")?;
     let history = History::at_head(scratch.repository(), newest.commit)?;
     let history = history.dated(&request_accepted(remote, subcluster)?);

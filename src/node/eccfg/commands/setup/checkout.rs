@@ -1,7 +1,6 @@
 //! `eccfg checkout`: creates a working copy that belongs to a user instead of a node.
 
-use std::fs::{self, Permissions};
-use std::os::unix::fs::PermissionsExt;
+use std::fs;
 use std::path::PathBuf;
 
 use ecconfigd_agent::{AgentState, commits_of, fetch_upstream, head_release};
@@ -75,8 +74,7 @@ pub fn create_temporary_if_needed(session: &Session) -> Result<Option<TemporaryC
     let name = session.subcluster_or_own(None)?;
     let (mut remote, heads) = session.connect_to_any(LoginAs::Reader)?;
     let name = existing(Some(&name), &heads)?;
-    let directory = tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir();
-    let directory = directory.map_err(Error::file(&std::env::temp_dir()))?;
+    let directory = session.private_directory()?;
     let mut paths = WorkingCopyPaths::of(&directory.path().join("conf"))?;
     paths.is_explicit = true;
     create(session, &mut remote, &paths, name, heads)?;
