@@ -61,6 +61,25 @@ impl Node {
 }
 
 #[test]
+fn recovered_node_does_not_return_to_a_snapshot_that_has_just_failed() {
+    // Release 2 has inherited the fault of release 1, and both have passed their trials.
+    let mut node = Node::watching();
+    node.world.assign(Orders { assigned: 2, ..Orders::default() });
+    node.settle();
+    let mut action = node.checks("+---");
+    for (number, outcome) in [(1, TrialOutcome::Unhealthy), (0, TrialOutcome::Passed)] {
+        let tree = Files::of(number).tree();
+        assert_eq!(action, NodeAction::Try(tree));
+        let trial = node.world.memory.begin_trial(tree);
+        node.world.host.live = Files::of(number);
+        let facts = node.facts();
+        node.world.memory.end_trial(trial, outcome, &facts, 0);
+        action = node.world.memory.next(&facts, 0);
+    }
+    assert_eq!(action, NodeAction::Nothing);
+}
+
+#[test]
 fn restart_passes_but_a_crash_or_a_crash_loop_reverts() {
     let revert = NodeAction::Try(Files::of(0).tree());
     for (checks, expected) in [
