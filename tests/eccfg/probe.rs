@@ -307,8 +307,13 @@ fn retry_on_a_new_node_and_undo_of_an_exposure_may_close_a_port() {
 
     // The line that has opened the port changes again before the undo.
     assert!(site.clone.git(&["pull"]).status.success());
-    assert!(site.update("250 550 SIZE", &variables).0);
-    assert!(site.update("250 550 DSN", &variables).0);
+    for content in ["250 550 SIZE", "250 550 DSN"] {
+        site.clone.push_file("a.conf", content);
+        // The undo is still baking, so the commit would wait.
+        assert!(site.eccfg(&["rollout", "promote"]).output().unwrap().status.success());
+        site.eccfg(&["pull"]).envs(variables).output().unwrap();
+        assert_eq!(site.loaded(), content);
+    }
     assert_closes(&["rollback", "--yes", "6"]);
 }
 

@@ -137,7 +137,9 @@ pub(super) fn next_rollout(
     let has_waves = !input.settings.rollout.of(name).waves.is_empty();
     let is_replaceable = |rollout: &Rollout| {
         // Waves would take a direct candidate away from most nodes again.
-        let is_behind_direct = rollout.is_direct && has_waves;
+        // And a failure of the next commit would stop an undo too, which brings the undone change back.
+        let has_undo = draft.pending(rollout.candidate).iter().any(|change| change.is_undo);
+        let is_behind_direct = rollout.is_direct && (has_waves || has_undo && !is_blocked);
         let is_early = input.now <= rollout.replaceable_until;
         rollout.current() == 0 && !is_behind_direct && (is_early || is_blocked)
     };

@@ -39,6 +39,13 @@ fn commit_replaces_the_candidate_only_early_in_the_first_wave_or_while_that_is_b
 }
 
 #[test]
+fn commit_waits_for_the_direct_rollout_of_an_undo() {
+    let script = "commit a, 0 confirmed, commit a undo=2, commit b, = running updates 33, 0 confirmed, \
+                  01 rejected, = stopped 33";
+    check("", &[script]);
+}
+
+#[test]
 fn urgent_change_does_not_overtake() {
     check(
         r#"waves = ( "50%" ) freeze = yes"#,
