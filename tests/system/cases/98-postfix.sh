@@ -185,3 +185,7 @@ for service in opendkim rspamd postfix; do
     check "the helper restarts it" at mta2 in_host eccfg helper restart
     check_within 30 "it passes its test again" at mta2 in_host eccfg helper test
 done
+
+at mta2 sh_in_host 'systemctl stop postfix postfix@- && systemctl mask postfix postfix@- && systemd-run --scope postfix start'
+check "the helper restarts a Postfix that systemd cannot start" at mta2 in_host eccfg helper restart
+check_within 30 "it passes its test again" at mta2 in_host eccfg helper test
