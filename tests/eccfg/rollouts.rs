@@ -826,6 +826,43 @@ fn undo_of_a_quick_fix_follows_the_waves() {
 }
 
 #[test]
+fn undo_is_urgent_only_with_a_record_of_the_files_that_it_returns_to() {
+    let site = Site::new("bake = 0");
+    let node = &site.nodes[1];
+    let is_urgent = |line: &str| !node.ok(&format!("{line} --dry-run")).contains("in waves");
+    site.clone.push_file("a.conf", "second\n");
+    succeeds(site.run_while_pulling("rollout wait"));
+    assert!(is_urgent("undo"));
+
+    // The fix is in the other repository.
+    site.clone.push_file("a.conf", "wrong\n");
+    site.server.git().clone_of("global").push_file("fix.conf", "fixed\n");
+    succeeds(site.run_while_pulling("rollout wait"));
+    assert!(!is_urgent("undo"));
+
+    // The revision has never had a rollout.
+    succeeds(node.run("freeze Holidays"));
+    site.clone.push_file("a.conf", "undone\n");
+    let revision = site.server.revision("default");
+    succeeds(node.run("undo --yes"));
+    succeeds(node.run("unfreeze"));
+    succeeds(site.run_while_pulling("rollout wait"));
+    assert!(!is_urgent(&format!("rollback {revision}")));
+}
+
+#[test]
+fn scheduled_undo_is_urgent_only_with_now() {
+    let site = Site::new("bake = 0");
+    let node = &site.nodes[1];
+    site.clone.push_file("a.conf", "second\n");
+    succeeds(site.run_while_pulling("rollout wait"));
+    succeeds(node.run("freeze Holidays"));
+    let is_delayed = |line: &str| text(&node.run(line)).contains("freeze");
+    assert!(is_delayed("undo --yes --at 02:00 3"));
+    assert!(!is_delayed("undo --yes --now --at 03:00 3"));
+}
+
+#[test]
 fn undo_of_a_stop_does_not_revert_an_undo_unasked() {
     let site = Site::without_waves();
     let node = &site.nodes[1];
@@ -834,6 +871,7 @@ fn undo_of_a_stop_does_not_revert_an_undo_unasked() {
     node.ok("undo --yes");
     succeeds(site.clone.git(&["pull", "--quiet"]));
     site.clone.push_file("b.conf", "other\n");
+    node.ok("rollout promote");
     node.ok("rollout abort");
     assert!(node.fails(1, "undo --yes").contains("revision 4 of default has stopped"));
     succeeds(node.run("undo --yes 5"));

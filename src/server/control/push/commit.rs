@@ -116,7 +116,7 @@ impl Push<'_> {
                 self.prepare_half(name, draft.parent, files, &message).map(Vec::from_iter)
             }
             DraftContent::Undo(selector, selection) => {
-                record_undo(app, selector, selection, &mut options.recorded)?;
+                record_undo(app, selector, selection, &mut options)?;
                 let mut halves = Vec::new();
                 for part in &selection.parts {
                     let parent = part.newest.revision;

@@ -11,7 +11,7 @@ use ecconfigd_base::secret_path;
 use ecconfigd_changes::is_settings_only;
 use ecconfigd_changes::prepare::{ChangeHistory, ChangeSelection, SelectedPart};
 use ecconfigd_changes::secrets::changed_plaintexts;
-use ecconfigd_fleet::rollout::{ChangeOptions, ChangePart, CommittedChange};
+use ecconfigd_fleet::rollout::{ChangePart, CommittedChange};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::Action;
@@ -19,6 +19,7 @@ use ecconfigd_replication::Keyring;
 use ecconfigd_repository::{BOOT, SubclusterName, browse};
 use ecconfigd_settings::SETTINGS_NAME;
 
+use super::PushOptions;
 use crate::rollouts::{history, local_status, reached_by};
 use crate::{App, Caller, Error};
 
@@ -90,10 +91,11 @@ pub(super) fn record_undo(
     app: &App,
     selector: &ChangeSelector,
     selection: &ChangeSelection,
-    options: &mut ChangeOptions,
+    options: &mut PushOptions,
 ) -> Result<(), Error> {
-    options.now |= is_urgent_by_default(app, selector, selection)?;
-    options.reverts.clone_from(&selection.ids);
+    // Nobody knows yet what a scheduled undo will be committed on top of.
+    options.recorded.now |= options.at.is_none() && is_urgent_by_default(app, selector, selection)?;
+    options.recorded.reverts.clone_from(&selection.ids);
     Ok(())
 }
 
@@ -104,11 +106,14 @@ fn is_urgent_by_default(
     selector: &ChangeSelector,
     selection: &ChangeSelection,
 ) -> Result<bool, Error> {
-    if selection.is_settings_only || returns_to_stopped(app, selection)?.is_some() {
+    if selection.is_settings_only
+        || returns_to_stopped(app, selection)?.is_some()
+        || !returns_to_stable(app, selection)?
+    {
         return Ok(false);
     }
     if matches!(selector, ChangeSelector::After(_)) {
-        return Ok(!returns_to_untested(app, selection)?);
+        return Ok(true);
     }
 
     let state = app.log.state();
@@ -121,9 +126,6 @@ fn is_urgent_by_default(
     }
     if !parts.iter().all(|part| is_stable_everywhere(app, part)) {
         return Ok(true);
-    }
-    if returns_to_untested(app, selection)? {
-        return Ok(false);
     }
 
     // A change without a record has no number, so only its own repository shows whether it is the newest.
@@ -140,25 +142,44 @@ fn is_urgent_by_default(
     Ok(true)
 }
 
-/// Whether the revision before the changes has passed waves only together with them, as after a quick fix. Blocks.
-fn returns_to_untested(app: &App, selection: &ChangeSelection) -> Result<bool, Error> {
+/// Whether each subcluster in which the changes are stable has a record of a stable release with the files from before
+/// them. It has none if they shared their rollout with a change that stays, such as the one that they have fixed. Blocks.
+fn returns_to_stable(app: &App, selection: &ChangeSelection) -> Result<bool, Error> {
     for part in &selection.parts {
         let Some(first) = part.revisions().last() else { continue };
         let has_change = |release: Release| release.half(&part.subcluster).revision >= first;
-        let mut left_over = Vec::new();
         for reached in reached_by(app, &part.subcluster) {
-            let record = history(app, &reached).into_iter().find(|record| {
-                record.outcome == Complete && has_change(record.release) && !has_change(record.base)
-            });
-            if let Some(record) = record.filter(|record| !record.is_direct) {
-                left_over.push(remaining_revision(app, selection, &record, &part.subcluster)?);
+            if !local_status(app, &reached).stable.is_some_and(has_change) {
+                continue;
+            }
+            let mut completed = history(app, &reached).into_iter();
+            let record =
+                completed.rfind(|record| record.outcome == Complete && has_change(record.release));
+            let Some(record) = record else { return Ok(false) };
+            for name in [reached.as_str(), GLOBAL] {
+                let result = revision_before(selection, name);
+                let result = result.unwrap_or(record.release.half(name).revision);
+                let base = record.base.half(name).revision;
+                if !changed_files(app, name, base, result)?.is_empty() {
+                    return Ok(false);
+                }
             }
         }
-        if !left_over.is_empty() && left_over.iter().all(Option::is_some) {
-            return Ok(true);
-        }
     }
-    Ok(false)
+    Ok(true)
+}
+
+/// The revision of the repository `name` that precedes the selected ones, if it has any.
+fn revision_before(selection: &ChangeSelection, name: &str) -> Option<u64> {
+    let part = selection.parts.iter().find(|part| part.subcluster == name)?;
+    Some(part.revisions().last()? - 1)
+}
+
+/// The files that differ between two revisions, without the settings, which no mail server reads. Blocks.
+fn changed_files(app: &App, name: &str, from: u64, to: u64) -> Result<Vec<String>, Error> {
+    let mut paths = browse::changed_files(&*app.store.get(name)?, from, to)?;
+    paths.retain(|path| name != GLOBAL || path != SETTINGS_NAME);
+    Ok(paths)
 }
 
 /// A warning if the undo leaves files of a rollout that was stopped or undone, and that have never been stable without
@@ -171,11 +192,20 @@ pub(super) fn returns_to_stopped(
         let Some(first) = part.revisions().last() else { continue };
         let is_earlier = |release: Release| release.half(&part.subcluster).revision < first;
         for reached in reached_by(app, &part.subcluster) {
-            let still_stopped = local_status(app, &reached).stop.map(|stop| stop.release);
+            let status = local_status(app, &reached);
+            let still_stopped = status.stop.map(|stop| stop.release);
+            // The undo of a stop makes a release stable without a rollout, and so without a record.
+            let is_settled = |release: Release| {
+                status.stable.filter(|stable| is_earlier(*stable)).is_some_and(|stable| {
+                    stable.own.revision >= release.own.revision
+                        && stable.global.revision >= release.global.revision
+                })
+            };
             for record in history(app, &reached) {
                 match record.outcome {
                     // What the undo leaves of it stays stopped.
                     _ if still_stopped == Some(record.release) => continue,
+                    _ if is_settled(record.release) => break,
                     Complete if is_earlier(record.release) => break,
                     Stopped | Aborted | Undone if is_earlier(record.base) => {}
                     _ => continue,
@@ -205,18 +235,14 @@ fn remaining_revision(
     record: &RolloutRecord,
     name: &str,
 ) -> Result<Option<u64>, Error> {
-    let subcluster = app.store.get(name)?;
-    let part = selection.parts.iter().find(|part| part.subcluster == name);
-    let first = part.and_then(|part| part.revisions().last());
-    let result = first.map_or(subcluster.head()?.revision, |first| first - 1);
+    let result = revision_before(selection, name).unwrap_or(app.store.get(name)?.head()?.revision);
     let base = record.base.half(name).revision;
     let last = record.release.half(name).revision.min(result);
     if last <= base {
         return Ok(None);
     }
-    let remaining = browse::changed_files(&subcluster, base, result)?;
-    let mut stopped = browse::changed_files(&subcluster, base, last)?;
-    stopped.retain(|path| name != GLOBAL || path != SETTINGS_NAME);
+    let remaining = changed_files(app, name, base, result)?;
+    let stopped = changed_files(app, name, base, last)?;
     Ok(stopped.iter().any(|path| remaining.contains(path)).then_some(last))
 }
 

@@ -449,9 +449,9 @@ pub enum EccfgCommand {
     /// undone by a new revision, in the subcluster and in global, and the later changes stay. That ends its stop or its
     /// rollout.
     ///
-    /// The undo goes to all nodes at once if the change is the newest one, or has not reached all nodes. Otherwise, or if
-    /// it returns to a change that was stopped, it follows the waves unless you add --now. To discard uncommitted edits,
-    /// use `eccfg revert`.
+    /// The undo goes to all nodes at once if the change is still rolling out, or if it is the newest one and the nodes have
+    /// run the files from before it. Otherwise it rolls out like a commit, unless you add --now. To discard uncommitted
+    /// edits, use `eccfg revert`.
     #[command(alias = "revert-revision", after_help = examples(&[
         "eccfg undo",
         "eccfg undo 47",

@@ -99,7 +99,7 @@ fn submit_undo(submitter: Submitter<'_>, target: &UndoTarget) -> Result<Completi
         subcluster: &target.subcluster,
         build: &build,
         question: Some("Undo these changes?"),
-        unchanged: &format!("Nothing to undo: {} no longer has that change.", target.subcluster),
+        unchanged: &format!("Nothing to undo: the newest revision of {} no longer has that change.\nTo see what the nodes run, use `eccfg rollout`.", target.subcluster),
         pulls: true,
     })
 }
