@@ -240,7 +240,14 @@ impl NodeMemory {
         let best = self.best(facts)?;
         // A tree that has passed without getting a snapshot, as on a full disk, is still better than an older one.
         let is_step_back = best.position() < self.current.position() && !self.is_assigned(best);
-        if is_step_back && self.is_acceptable(self.current) && !self.must_replace_live(facts) {
+        // The node may just have recovered from a newer snapshot, and only the stable release is worth that risk.
+        let is_detour = best.position() > self.current.position()
+            && !self.is_assigned(best)
+            && best.release != self.assignment.stable;
+        if (is_step_back || is_detour)
+            && self.is_acceptable(self.current)
+            && !self.must_replace_live(facts)
+        {
             return None;
         }
         let has_other_release = !self.is_assigned(self.current)

@@ -70,7 +70,7 @@ pub(super) struct Round {
     pub failed_rounds: u32,
     /// The end of the backoff before this round.
     pub starts_at: u64,
-    /// The snapshots that have failed since the mail server was last healthy. A withdrawn one gets no second trial.
+    /// The withdrawn snapshots that have had their one trial.
     pub tried: Vec<NodeTree>,
 }
 

@@ -102,16 +102,6 @@ impl NodeMemory {
             if trial.has_strike {
                 self.clear_strike(tree);
             }
-            // The node must not return to the newer snapshots from which this one has just saved it.
-            for failed in self.take_round().tried {
-                let mut unproven = self.snapshots.iter().filter(|snapshot| !snapshot.is_confirmed);
-                if unproven.any(|snapshot| snapshot.tree.is_same(failed))
-                    && failed.position() > tree.position()
-                    && !self.is_rejected(failed)
-                {
-                    self.reject(failed);
-                }
-            }
             // Files that worked last month may fail today, so they are watched if there are newer ones to revert to.
             let mut confirmed = self.snapshots.iter().filter(|snapshot| snapshot.is_confirmed);
             let newest = confirmed
@@ -134,7 +124,7 @@ impl NodeMemory {
         } else if outcome == TrialOutcome::Down && !trial.was_healthy && !trial.had_suspect {
             round.suspect = None;
         }
-        if self.has_snapshot(tree) && !round.tried.contains(&tree) {
+        if self.is_withdrawn(tree) && !round.tried.contains(&tree) {
             round.tried.push(tree);
         }
         // Files that crash a reload can leave a process that still reloads others, so a snapshot has to fail too.
