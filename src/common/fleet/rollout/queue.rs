@@ -130,16 +130,21 @@ pub(super) fn next_rollout(
     if !state.has_queued || !state.stops.is_empty() || is_paused {
         return None;
     }
-    if is_urgent(pending, &draft.pending(state.released())) {
+    let released = draft.pending(state.released());
+    // A failure of the next commit would stop an undo too, which brings the undone change back.
+    let has_undo = released.iter().any(|change| change.is_undo);
+    let has_other = pending.iter().any(|change| !change.is_undo && !change.is_among(&released));
+    if has_undo && has_other && !is_blocked {
+        return None;
+    }
+    if is_urgent(pending, &released) {
         return Some(true);
     }
 
     let has_waves = !input.settings.rollout.of(name).waves.is_empty();
     let is_replaceable = |rollout: &Rollout| {
         // Waves would take a direct candidate away from most nodes again.
-        // And a failure of the next commit would stop an undo too, which brings the undone change back.
-        let has_undo = draft.pending(rollout.candidate).iter().any(|change| change.is_undo);
-        let is_behind_direct = rollout.is_direct && (has_waves || has_undo && !is_blocked);
+        let is_behind_direct = rollout.is_direct && has_waves;
         let is_early = input.now <= rollout.replaceable_until;
         rollout.current() == 0 && !is_behind_direct && (is_early || is_blocked)
     };

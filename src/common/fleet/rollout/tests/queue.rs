@@ -42,7 +42,8 @@ fn commit_replaces_the_candidate_only_early_in_the_first_wave_or_while_that_is_b
 fn commit_waits_for_the_direct_rollout_of_an_undo() {
     let script = "commit a, 0 confirmed, commit a undo=2, commit b, = running updates 33, 0 confirmed, \
                   01 rejected, = stopped 33";
-    check("", &[script]);
+    let urgent = "commit a, 0 confirmed, commit a undo=2, commit b now, = running updates 33";
+    check("", &[script, urgent]);
 }
 
 #[test]

@@ -119,7 +119,7 @@ fn direct_rollout_bakes_for_at_most_30_seconds_and_restarts_only_for_an_undo() {
         ("", "commit a", (30, false, false)),
         ("bake = 1", "commit a", (1, false, false)),
         ("", "commit a, 0 confirmed, commit a undo=2", (30, false, true)),
-        ("", "commit a, 0 confirmed, commit a undo=2, commit b now", (30, false, false)),
+        ("", "commit a, 0 confirmed, commit a undo=2, commit b, promote", (30, false, false)),
         ("", "commit a, 0 confirmed, commit b, commit a undo=2", (30, false, true)),
         ("", "commit a, abort", (30, false, true)),
         (WAVES, "commit a", (300, true, true)),
