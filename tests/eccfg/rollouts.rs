@@ -840,6 +840,13 @@ fn undo_is_urgent_only_with_a_record_of_the_files_that_it_returns_to() {
     succeeds(site.run_while_pulling("rollout wait"));
     assert!(!is_urgent("undo"));
 
+    // A later change in the other repository may need the one that is rolled back.
+    site.clone.push_file("b.conf", "uses the fix\n");
+    succeeds(site.run_while_pulling("rollout wait"));
+    let revision = site.server.revision("global") - 1;
+    let printed = text(&node.run(&format!("rollback --global --dry-run {revision}")));
+    assert!(printed.contains("in waves"), "{printed}");
+
     // The revision has never had a rollout.
     succeeds(node.run("freeze Holidays"));
     site.clone.push_file("a.conf", "undone\n");

@@ -142,31 +142,49 @@ fn is_urgent_by_default(
     Ok(true)
 }
 
-/// Whether each subcluster in which the changes are stable has a record of a stable release with the files from before
-/// them. It has none if they shared their rollout with a change that stays, such as the one that they have fixed. Blocks.
+/// Whether each subcluster in which the changes are stable has a record of a stable release with the files that the undo
+/// leaves. It has none if a change stays that came with them or after them, such as one that they have fixed. Blocks.
 fn returns_to_stable(app: &App, selection: &ChangeSelection) -> Result<bool, Error> {
     for part in &selection.parts {
-        let Some(first) = part.revisions().last() else { continue };
-        let has_change = |release: Release| release.half(&part.subcluster).revision >= first;
-        for reached in reached_by(app, &part.subcluster) {
-            if !local_status(app, &reached).stable.is_some_and(has_change) {
+        let name = part.subcluster.as_str();
+        let Some(before) = revision_before(selection, name) else { continue };
+        let last = part.revisions().next().unwrap_or_default();
+        for reached in reached_by(app, name) {
+            let Some(stable) = local_status(app, &reached).stable else { continue };
+            let revision = stable.half(name).revision;
+            if revision <= before {
                 continue;
             }
-            let mut completed = history(app, &reached).into_iter();
-            let record =
-                completed.rfind(|record| record.outcome == Complete && has_change(record.release));
-            let Some(record) = record else { return Ok(false) };
-            for name in [reached.as_str(), GLOBAL] {
-                let result = revision_before(selection, name);
-                let result = result.unwrap_or(record.release.half(name).revision);
-                let base = record.base.half(name).revision;
-                if !changed_files(app, name, base, result)?.is_empty() {
-                    return Ok(false);
-                }
+            let has_later =
+                revision > last && !changed_files(app, name, last, revision)?.is_empty();
+            let result = [reached.as_str(), GLOBAL].map(|half| {
+                (half, revision_before(selection, half).unwrap_or(stable.half(half).revision))
+            });
+            if has_later || !was_stable(app, &reached, stable, result)? {
+                return Ok(false);
             }
         }
     }
     Ok(true)
+}
+
+/// Whether `stable`, or an earlier stable release of the subcluster, has the files of these two revisions. Blocks.
+fn was_stable(
+    app: &App,
+    subcluster: &str,
+    stable: Release,
+    halves: [(&str, u64); 2],
+) -> Result<bool, Error> {
+    let is_same = |release: Release, (name, revision): (&str, u64)| {
+        changed_files(app, name, release.half(name).revision, revision)
+            .map(|paths| paths.is_empty())
+    };
+    for release in history(app, subcluster).iter().map(|record| record.base).chain([stable]) {
+        if is_same(release, halves[0])? && is_same(release, halves[1])? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// The revision of the repository `name` that precedes the selected ones, if it has any.
