@@ -248,6 +248,25 @@ mod node {
     }
 
     #[test]
+    fn root_does_not_take_ecusers_repository_for_a_clone() {
+        assert_no_escalation(
+            r#"
+            cd /
+            as_ecuser "$sbin/ecconfigd" --listen 127.0.0.1:2027 2>/dev/null &
+            until "$sbin/ecconfigd" ping; do sleep 0.1; done
+            ECCFG_PASSWORD=$(sed -n 's/^admin //p' /var/ecconfigd/initial-passwords)
+            export ECCFG_PASSWORD ECCFG_USERNAME=admin
+            "$bin/eccfg" bootstrap --node-name mta1 localhost
+            echo 'Domain "example.net" {' >>"$etc/conf/default/ecelerity.conf"
+
+            install -d -o ecuser /run/shared
+            cd /run/shared
+            as_ecuser env HOME=/nowhere sh -c 'git init && git remote add origin https://localhost/config/default'
+            fails "$bin/eccfg" check"#,
+        );
+    }
+
+    #[test]
     fn password_goes_only_to_servers_that_root_has_verified() {
         assert_no_escalation(
             r#"

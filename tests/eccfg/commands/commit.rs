@@ -66,20 +66,6 @@ fn commit_in_a_git_clone_leaves_the_edits_of_the_node_alone() {
 }
 
 #[test]
-fn repository_inside_the_working_copy_does_not_replace_it() {
-    let server = Server::start();
-    let machine = Machine::of(&server);
-    machine.write("default/common.conf", "Domain \"example.net\" {\n");
-    let clone = server.git().clone_of("default");
-    let directory = machine.conf.join("default");
-    std::fs::write(directory.join(".git"), format!("gitdir: {}/.git\n", clone.path.display()))
-        .unwrap();
-    succeeds(clone.git(&["config", "core.worktree", clone.path.to_str().unwrap()]));
-    let output = machine.eccfg(&["check"]).current_dir(directory).output().unwrap();
-    assert_eq!(output.status.code(), Some(10));
-}
-
-#[test]
 fn commit_does_not_mention_a_mail_server_that_the_node_lacks() {
     let server = Server::start();
     let machine = Machine::of(&server);

@@ -88,7 +88,7 @@ fn become_service_user(session: &mut Session, writes_server_files: bool) -> Resu
         }
     }
     session.temporary_files = layout.fetched();
-    // The units have a read-only /run, and do not need the directory. A command that does reports its absence.
+    // Few commands need the directory, and those report its absence.
     let _ = create_unlistable(&session.temporary_files, &user);
     let second = if writes_server_files { layout.server_user() } else { SERVICE.to_owned() };
     let second = User::from_name(&second).map_err(user_error)?;

@@ -1,10 +1,13 @@
 //! A plain git clone of a subcluster, as used by administrators and CI jobs.
 
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use ecconfigd_accounts::SERVICE;
 use ecconfigd_worktree::{GLOBAL, read_tree, store_file};
 use git2::{ErrorCode, Repository, StatusOptions};
+use nix::unistd::{User, geteuid};
 
 use super::{Comparison, GLOBAL_PREFIX, Part};
 use crate::Error;
@@ -30,7 +33,14 @@ impl GitClone {
     /// Opens only `.git`, which cannot be committed. libgit2's own search would also accept a committed directory that
     /// looks like a repository, and use its configuration.
     fn at(directory: &Path) -> Option<Self> {
-        let repository = Repository::open(directory.join(".git")).ok()?;
+        let path = directory.join(".git");
+        // Root has not switched users yet, and the service user can plant a repository in many directories.
+        let owner = path.symlink_metadata().ok()?.uid();
+        let service = User::from_name(SERVICE).ok().flatten();
+        if geteuid().is_root() && service.is_some_and(|service| service.uid.as_raw() == owner) {
+            return None;
+        }
+        let repository = Repository::open(path).ok()?;
         let root = repository.workdir()?.to_owned();
         Some(Self { root, repository, global: None })
     }

@@ -28,13 +28,7 @@ pub fn clone_of_caller(session: &Session) -> Option<GitClone> {
     }
     let named = session.options.working_copy.clone();
     let is_named = named.is_some();
-    let directory = named.or_else(|| env::current_dir().ok())?.canonicalize().ok()?;
-    // Root has not switched users yet, and the service user can plant a repository there.
-    let mut of_node = [session.layout.working_copy(), session.layout.eccfg()].into_iter();
-    if of_node.any(|tree| tree.canonicalize().is_ok_and(|tree| directory.starts_with(tree))) {
-        return None;
-    }
-    let clone = GitClone::discover(&directory)?;
+    let clone = GitClone::discover(&named.or_else(|| env::current_dir().ok())?)?;
     let subcluster = session.options.subcluster.as_deref();
     let names_another = subcluster.is_some() && subcluster != clone.subcluster().as_deref();
     if names_another || session.options.server_url.is_some() {
