@@ -317,17 +317,23 @@ pub fn check_commit(site: &Site, before: &World, after: &World, change: Change) 
         let earlier = before.history.latest_tree(subcluster);
         let is_first = earlier == before.history.tree(subcluster, released) && !observed.is_paused;
         let is_pending = (earlier ^ before.stable_tree(subcluster)) & change.files() != 0;
+        let mut unstable = History::count_at(canary.stable)..History::count_at(released);
+        let is_behind_undo = unstable.any(|index| {
+            let change = before.history.changes[index];
+            change.reaches(subcluster) && change.undoes.is_some()
+        });
         if change.undoes.is_some() && is_pending {
             ensure(
                 missing & change.files() == 0,
                 "an undo takes a change that is not yet stable off every node",
             )?;
-        } else if change.is_urgent && is_first {
+        } else if change.is_urgent && is_first && (change.undoes.is_some() || !is_behind_undo) {
             ensure(missing == 0, "an urgent change goes to all nodes if no other change waits")?;
         }
 
         let may_wait = site.layouts[subcluster].has_waves
             || before.is_frozen
+            || is_behind_undo
             || after.is_stopped(subcluster)
             || observed.is_old
             || observed.is_paused;
