@@ -32,6 +32,26 @@ fn approve_reports_a_freeze() {
 }
 
 #[test]
+fn proposed_undo_stays_urgent_only_until_a_later_change() {
+    for is_overtaken in [false, true] {
+        let (_server, node) =
+            site("approval { paths = ( \"a.txt\" ) }\nrollout { freeze = yes bake = 0 }");
+        node.write("a.txt", "new\n");
+        let name = &propose(&node, "commit --add-all --now -m New")[0];
+        node.ok(&format!("{SECOND} approve {name}"));
+        node.ok("pull");
+        node.ok("rollout wait");
+        let name = &propose(&node, "undo --yes")[0];
+        if is_overtaken {
+            node.write("global/b.txt", "needs a.txt\n");
+            node.ok("commit --add-all --now -m Later");
+        }
+        let printed = node.ok(&format!("{SECOND} approve {name}"));
+        assert_eq!(printed.contains("are frozen"), is_overtaken, "{printed}");
+    }
+}
+
+#[test]
 fn new_proposal_shows_how_many_approvals_it_requires() {
     let (_server, node) = site("approval { required = 2 }");
     node.write("a.txt", "new\n");

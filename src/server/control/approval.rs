@@ -31,7 +31,10 @@ use parking_lot::Mutex;
 
 use crate::error::Error;
 use crate::login::token::limits_of;
-use crate::push::{ChangeOrigin, NewChange, PartUpdates, PushOptions, checked_reason, submit_step};
+use crate::push::{
+    ChangeOrigin, NewChange, PartUpdates, PushOptions, checked_reason, has_later_change,
+    submit_step,
+};
 use crate::rollouts::{AssumedChange, AssumedPart, RolloutNotice};
 use crate::subclusters::Administrator;
 use crate::{App, Caller, scheduled, secrets};
@@ -276,16 +279,28 @@ pub(crate) fn forecast(
         base: half.base.into(),
         commit: half.proposal.commit,
     });
-    AssumedChange { parts: parts.collect(), options: with_options(review, options), at }
+    AssumedChange { parts: parts.collect(), options: with_options(app, review, options)?, at }
         .forecast(app, caller)
 }
 
-/// The author's options, with those of an approver.
-fn with_options(review: &Review, added: &ChangeOptions) -> ChangeOptions {
-    let mut options = review.record.change.options.clone();
+/// The author's options, with those of an approver. Blocks.
+fn with_options(app: &App, review: &Review, added: &ChangeOptions) -> Result<ChangeOptions, Error> {
+    let WaitingChange { change, conditions, .. } = &review.record;
+    let mut options = change.options.clone();
+    // An undo was found urgent for the files of that time, and a later change may need what it removes.
+    if !options.reverts.is_empty() && conditions.at.is_none() {
+        let state = app.log.state();
+        let parents = change
+            .parts
+            .iter()
+            .filter_map(|part| state.changes.committed_at(&part.subcluster, part.parent));
+        let number = parents.map(|parent| parent.number).max().unwrap_or_default();
+        let names = change.parts.iter().map(|part| part.subcluster.as_str());
+        options.now &= !has_later_change(app, names, number)?;
+    }
     options.now |= added.now;
     options.retry |= added.retry;
-    options
+    Ok(options)
 }
 
 /// Like [`approve`], for a caller that runs on the push pool and has caught up with the log. Blocks.
@@ -404,7 +419,7 @@ fn try_approve(
                 app.authorize(caller.actor(), Action::DirectRollout(&part.subcluster))?;
             }
         }
-        let recorded = with_options(&review, &options.recorded);
+        let recorded = with_options(app, &review, &options.recorded)?;
         let options = PushOptions { recorded, ..options.clone() };
         commit(administrator, &review, &options, submission, &mut status)?;
     } else if is_new {

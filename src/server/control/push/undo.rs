@@ -132,14 +132,23 @@ fn is_urgent_by_default(
     let Some(number) = undone.iter().map(|change| change.number).max() else {
         return Ok(parts.iter().all(|part| part.contains(part.newest.revision)));
     };
+    Ok(!has_later_change(app, parts.iter().map(|part| part.subcluster.as_str()), number)?)
+}
+
+/// Whether the nodes that these repositories reach are also due a change with a higher number. Blocks.
+pub(crate) fn has_later_change<'a>(
+    app: &App,
+    names: impl Iterator<Item = &'a str>,
+    number: u64,
+) -> Result<bool, Error> {
     let mut repositories = BTreeSet::from([GLOBAL.to_owned()]);
-    repositories.extend(parts.iter().flat_map(|part| reached_by(app, &part.subcluster)));
+    repositories.extend(names.flat_map(|name| reached_by(app, name)));
     for name in repositories {
         if newest_change(app, &name)?.is_some_and(|(_, change)| change.number > number) {
-            return Ok(false);
+            return Ok(true);
         }
     }
-    Ok(true)
+    Ok(false)
 }
 
 /// Whether each subcluster in which the changes are stable has a record of a stable release with the files that the undo
