@@ -40,8 +40,11 @@ fn proposed_undo_stays_urgent_only_until_a_later_change() {
         let name = &propose(&node, "commit --add-all --now -m New")[0];
         node.ok(&format!("{SECOND} approve {name}"));
         node.ok("pull");
+        node.write("global/earlier.txt", "before the proposal\n");
+        node.ok("commit --add-all --now -m Earlier");
+        node.ok("pull");
         node.ok("rollout wait");
-        let name = &propose(&node, "undo --yes")[0];
+        let name = &propose(&node, "undo --yes --now 2")[0];
         if is_overtaken {
             node.write("global/b.txt", "needs a.txt\n");
             node.ok("commit --add-all --now -m Later");

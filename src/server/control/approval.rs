@@ -285,18 +285,12 @@ pub(crate) fn forecast(
 
 /// The author's options, with those of an approver. Blocks.
 fn with_options(app: &App, review: &Review, added: &ChangeOptions) -> Result<ChangeOptions, Error> {
-    let WaitingChange { change, conditions, .. } = &review.record;
+    let WaitingChange { change, conditions, pushed_after, .. } = &review.record;
     let mut options = change.options.clone();
     // An undo was found urgent for the files of that time, and a later change may need what it removes.
     if !options.reverts.is_empty() && conditions.at.is_none() {
-        let state = app.log.state();
-        let parents = change
-            .parts
-            .iter()
-            .filter_map(|part| state.changes.committed_at(&part.subcluster, part.parent));
-        let number = parents.map(|parent| parent.number).max().unwrap_or_default();
         let names = change.parts.iter().map(|part| part.subcluster.as_str());
-        options.now &= !has_later_change(app, names, number)?;
+        options.now &= !has_later_change(app, names, *pushed_after)?;
     }
     options.now |= added.now;
     options.retry |= added.retry;

@@ -351,6 +351,7 @@ impl TestSite {
         let record = WaitingChange {
             name: "change".into(),
             version: 0,
+            pushed_after: 0,
             change: Change {
                 parts: vec![ChangePart { subcluster: name.into(), parent, commit }],
                 author: account.into(),
