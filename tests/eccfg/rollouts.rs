@@ -858,6 +858,19 @@ fn undo_is_urgent_only_with_a_record_of_the_files_that_it_returns_to() {
 }
 
 #[test]
+fn urgent_commit_behind_an_undo_is_not_said_to_wait_for_the_freeze() {
+    let site = Site::without_waves();
+    let node = &site.nodes[1];
+    site.clone.push_file("a.conf", "second\n");
+    succeeds(site.run_while_pulling("rollout wait"));
+    succeeds(node.run("freeze Holidays"));
+    succeeds(node.run("undo --yes 3"));
+    node.write("b.conf", "urgent\n");
+    let printed = text(&node.run("commit --add-all --now -m Urgent"));
+    assert!(printed.contains("waits for the rollout of revision 4"), "{printed}");
+}
+
+#[test]
 fn scheduled_undo_is_urgent_only_with_now() {
     let site = Site::new("bake = 0");
     let node = &site.nodes[1];

@@ -40,8 +40,10 @@ pub fn outlook(input: &PlannerInput<'_>, name: &str, is_blocked: bool) -> Option
     let draft = draft.subcluster(name)?;
     let state = &*draft.state;
     let paused_by = state.rollout.as_ref().and_then(|rollout| rollout.paused_by.clone());
-    let next = queue::next_rollout(&draft, &draft.pending(state.newest), is_blocked);
-    let obstacle = queue::obstacle(draft.input, name, state);
+    let pending = draft.pending(state.newest);
+    let next = queue::next_rollout(&draft, &pending, is_blocked);
+    let is_urgent = queue::is_urgent(&pending, &draft.pending(state.released()));
+    let obstacle = if is_urgent { None } else { queue::obstacle(draft.input, name, state) };
 
     Some(if let Some(is_direct) = next {
         if is_direct { Outlook::Released } else { Outlook::Waves }

@@ -153,7 +153,7 @@ pub(super) fn next_rollout(
 }
 
 /// Whether every `pending` change is urgent, or is `released` to all nodes by the direct rollout in progress.
-fn is_urgent(pending: &[PendingChange], released: &[PendingChange]) -> bool {
+pub(super) fn is_urgent(pending: &[PendingChange], released: &[PendingChange]) -> bool {
     let mut new = pending.iter().filter(|change| !change.is_among(released)).peekable();
     // With nothing new, a commit has taken something back. If that is a whole change, the rest stays on the nodes.
     if new.peek().is_none() {
