@@ -262,7 +262,10 @@ mod node {
             install -d -o ecuser /run/shared
             cd /run/shared
             as_ecuser env HOME=/nowhere sh -c 'git init && git remote add origin https://localhost/config/default'
-            fails "$bin/eccfg" check"#,
+            fails "$bin/eccfg" check
+            "$bin/eccfg" status 2>&1 | grep 'its .git belongs to ecuser'
+            cd "$etc/conf/global"
+            "$bin/eccfg" status | grep ecelerity.conf"#,
         );
     }
 

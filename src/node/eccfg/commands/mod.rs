@@ -123,7 +123,7 @@ fn try_in_clone(
     if !supports_clone {
         return Ok(false);
     }
-    let Some(clone) = check::clone_of_caller(session) else { return Ok(false) };
+    let Some(clone) = check::clone_of_caller(session)? else { return Ok(false) };
     let output = session.output;
     match command {
         EccfgCommand::Check(options) => {
@@ -156,7 +156,7 @@ fn ensure_outside_clone(session: &Session, command: &EccfgCommand) -> Result<(),
         && !matches!(command, EccfgCommand::Pull(_) | EccfgCommand::Put(_));
     // A working copy's own `global` is a git checkout too.
     let is_own = |root: &Path| session.paths().is_ok_and(|paths| root.starts_with(paths.tree));
-    match uses_edits.then(|| check::clone_of_caller(session)).flatten() {
+    match uses_edits.then(|| check::clone_of_caller(session)).transpose()?.flatten() {
         Some(clone) if clone.subcluster().is_some() && !is_own(&clone.root) => Err(Error::usage(
             format!("{} is a git clone, not a working copy of eccfg", clone.root.display()),
             [

@@ -30,17 +30,20 @@ impl GitClone {
         Some(clone)
     }
 
+    /// Whether this is root, and the directory has a `.git` of the service user, who can plant one in many places.
+    pub fn is_untrusted(directory: &Path) -> bool {
+        let Ok(metadata) = directory.join(".git").symlink_metadata() else { return false };
+        let service = User::from_name(SERVICE).ok().flatten();
+        geteuid().is_root() && service.is_some_and(|service| service.uid.as_raw() == metadata.uid())
+    }
+
     /// Opens only `.git`, which cannot be committed. libgit2's own search would also accept a committed directory that
     /// looks like a repository, and use its configuration.
     fn at(directory: &Path) -> Option<Self> {
-        let path = directory.join(".git");
-        // Root has not switched users yet, and the service user can plant a repository in many directories.
-        let owner = path.symlink_metadata().ok()?.uid();
-        let service = User::from_name(SERVICE).ok().flatten();
-        if geteuid().is_root() && service.is_some_and(|service| service.uid.as_raw() == owner) {
+        if Self::is_untrusted(directory) {
             return None;
         }
-        let repository = Repository::open(path).ok()?;
+        let repository = Repository::open(directory.join(".git")).ok()?;
         let root = repository.workdir()?.to_owned();
         Some(Self { root, repository, global: None })
     }

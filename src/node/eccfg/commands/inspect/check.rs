@@ -5,6 +5,7 @@ use std::env;
 use std::io::stdout;
 use std::path::Path;
 
+use ecconfigd_accounts::SERVICE;
 use ecconfigd_agent::TreeCheck;
 use ecconfigd_validation::{MAX_LISTED, Report, ReportFormat, counted, report_json};
 use ecconfigd_worktree::{TreeRejection, TreeValidator, WorkingCopy, WorkingCopyPaths};
@@ -22,13 +23,36 @@ use crate::validate::{Comparison, GitClone, nodes, validate_file};
 
 /// The git clone that `--wc` names or that contains the current directory. On a node, a repository found through the
 /// current directory counts only if it is a clone of a subcluster.
-pub fn clone_of_caller(session: &Session) -> Option<GitClone> {
+///
+/// # Errors
+/// If root must not open that clone. Acting on the node's files instead would mislead the caller.
+pub fn clone_of_caller(session: &Session) -> Result<Option<GitClone>, Error> {
     if session.user.as_ref().is_some_and(|user| user.checkout.is_some()) {
-        return None;
+        return Ok(None);
     }
     let named = session.options.working_copy.clone();
     let is_named = named.is_some();
-    let clone = GitClone::discover(&named.or_else(|| env::current_dir().ok())?)?;
+    let directory = named.or_else(|| env::current_dir().ok());
+    let Some(directory) = directory.and_then(|path| path.canonicalize().ok()) else {
+        return Ok(None);
+    };
+    // Working copies have a `.git` of the service user too, and so have the directories that an update replaces.
+    let tree =
+        session.paths().ok().filter(WorkingCopyPaths::is_eccfg_checkout).map(|paths| paths.tree);
+    let mut of_node = tree.into_iter().chain([session.layout.etc()]);
+    if !of_node.any(|path| path.canonicalize().is_ok_and(|path| directory.starts_with(path)))
+        && let Some(root) = directory.ancestors().find(|path| path.join(".git").exists())
+        && GitClone::is_untrusted(root)
+    {
+        return Err(Error::refused(
+            format!("refusing to read {} as root: its .git belongs to {SERVICE}", root.display()),
+            ["run the command as that user, or in another directory"],
+        ));
+    }
+    Ok(GitClone::discover(&directory).and_then(|clone| select(session, clone, is_named)))
+}
+
+fn select(session: &Session, clone: GitClone, is_named: bool) -> Option<GitClone> {
     let subcluster = session.options.subcluster.as_deref();
     let names_another = subcluster.is_some() && subcluster != clone.subcluster().as_deref();
     if names_another || session.options.server_url.is_some() {
