@@ -31,27 +31,52 @@ fn approve_reports_a_freeze() {
     assert!(printed.contains("of default.\nRollouts of default are frozen."), "{printed}");
 }
 
+/// Only an urgent change goes out during this freeze.
+const FROZEN: &str = "approval { paths = ( \"a.txt\" ) }\nrollout { freeze = yes bake = 0 }";
+
 #[test]
-fn proposed_undo_stays_urgent_only_until_a_later_change() {
-    for is_overtaken in [false, true] {
-        let (_server, node) =
-            site("approval { paths = ( \"a.txt\" ) }\nrollout { freeze = yes bake = 0 }");
+fn proposed_undo_stays_urgent_after_a_later_change_only_with_now() {
+    for (option, is_overtaken, is_urgent) in
+        [("", false, true), ("", true, false), ("--now", true, true)]
+    {
+        let (_server, node) = site(FROZEN);
+        node.write("global/earlier.txt", "before the change\n");
+        node.ok("commit --add-all --now -m Earlier");
+        node.ok("pull");
+        node.ok("rollout wait");
         node.write("a.txt", "new\n");
         let name = &propose(&node, "commit --add-all --now -m New")[0];
         node.ok(&format!("{SECOND} approve {name}"));
         node.ok("pull");
-        node.write("global/earlier.txt", "before the proposal\n");
-        node.ok("commit --add-all --now -m Earlier");
-        node.ok("pull");
         node.ok("rollout wait");
-        let name = &propose(&node, "undo --yes --now 2")[0];
+        let name = &propose(&node, &format!("undo --yes {option}"))[0];
         if is_overtaken {
             node.write("global/b.txt", "needs a.txt\n");
             node.ok("commit --add-all --now -m Later");
+            node.ok("pull");
+            node.ok("rollout wait");
         }
+        let shown = node.ok(&format!("proposals {name} --format json"));
+        assert_eq!(shown.contains("\"now\""), is_urgent, "{shown}");
         let printed = node.ok(&format!("{SECOND} approve {name}"));
-        assert_eq!(printed.contains("are frozen"), is_overtaken, "{printed}");
+        assert_eq!(!printed.contains("are frozen"), is_urgent, "{printed}");
     }
+}
+
+#[test]
+fn proposed_undo_is_not_urgent_once_its_change_is_stable_with_another() {
+    let (_server, node) = site(FROZEN);
+    node.write("b.txt", "needs a.txt\n");
+    node.ok("commit --add-all -m Other");
+    node.write("a.txt", "new\n");
+    let name = &propose(&node, "commit --add-all -m New")[0];
+    node.ok(&format!("{SECOND} approve {name}"));
+    let name = &propose(&node, "undo --yes")[0];
+    node.ok("rollout promote");
+    node.ok("pull");
+    node.ok("rollout wait");
+    let printed = node.ok(&format!("{SECOND} approve {name}"));
+    assert!(printed.contains("are frozen"), "{printed}");
 }
 
 #[test]

@@ -32,8 +32,7 @@ use parking_lot::Mutex;
 use crate::error::Error;
 use crate::login::token::limits_of;
 use crate::push::{
-    ChangeOrigin, NewChange, PartUpdates, PushOptions, checked_reason, has_later_change,
-    submit_step,
+    ChangeOrigin, NewChange, PartUpdates, PushOptions, checked_reason, is_still_urgent, submit_step,
 };
 use crate::rollouts::{AssumedChange, AssumedPart, RolloutNotice};
 use crate::subclusters::Administrator;
@@ -201,7 +200,10 @@ fn status_with_patch(
     diff: &Diff,
 ) -> Result<ProposalStatus, Error> {
     let state = app.log.state();
-    let status = status_of(app, &state, review)?;
+    let mut status = status_of(app, &state, review)?;
+    if review.record.is_open() {
+        status.options = option_list(&with_options(app, review, &ChangeOptions::default())?);
+    }
     let mut warnings = PatchWarning::all_of(diff);
     // The approval covers the time and the options, so the reviewer has to see them with the patch.
     if let Some(ScheduleStatus { at, options, cancelled: None }) = &status.schedule {
@@ -285,12 +287,9 @@ pub(crate) fn forecast(
 
 /// The author's options, with those of an approver. Blocks.
 fn with_options(app: &App, review: &Review, added: &ChangeOptions) -> Result<ChangeOptions, Error> {
-    let WaitingChange { change, conditions, pushed_after, .. } = &review.record;
-    let mut options = change.options.clone();
-    // An undo was found urgent for the files of that time, and a later change may need what it removes.
-    if !options.reverts.is_empty() && conditions.at.is_none() {
-        let names = change.parts.iter().map(|part| part.subcluster.as_str());
-        options.now &= !has_later_change(app, names, *pushed_after)?;
+    let mut options = review.record.change.options.clone();
+    if options.is_now_by_default {
+        options.now = is_still_urgent(app, &review.record.change)?;
     }
     options.now |= added.now;
     options.retry |= added.retry;

@@ -216,11 +216,6 @@ impl State {
         self.increment(CHANGES)
     }
 
-    /// The number of the newest committed change, or 0.
-    pub(crate) fn last_change_number(&self) -> u64 {
-        self.generations.get(CHANGES).copied().unwrap_or(0)
-    }
-
     pub(crate) fn next_proposal_version(&mut self) -> u64 {
         self.increment(PROPOSALS)
     }

@@ -29,6 +29,9 @@ pub struct ChangeOptions {
     /// Whether the change is urgent, so that it skips the waves, a freeze and the maintenance windows.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub now: bool,
+    /// Whether `now` is only the default for an undo, which is decided again if the undo waits for approval.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_now_by_default: bool,
     /// Whether the change retries the rollout in the subclusters that it reaches.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub retry: bool,

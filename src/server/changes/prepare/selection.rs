@@ -134,6 +134,26 @@ impl ChangeHistory<'_> {
         self.select(&stopped, ids, Settings::Keep)
     }
 
+    /// The changes that an undo with these parts has recorded as `reverts`, as far as they are still on `boot`. Blocks.
+    ///
+    /// # Errors
+    /// If a repository cannot be read.
+    pub fn undone_by(
+        &self,
+        parts: &[ChangePart],
+        reverts: &[Id],
+    ) -> Result<ChangeSelection, Error> {
+        let mut undone = Vec::new();
+        for part in parts {
+            let subcluster = self.store.get(&part.subcluster)?;
+            let revisions = reverts.iter().filter_map(|commit| subcluster.revision_of(*commit));
+            let Some(oldest) = revisions.min() else { continue };
+            let later = self.changes_after(&part.subcluster, oldest - 1)?;
+            undone.extend(later.into_iter().filter(|change| reverts.contains(&change.span.commit)));
+        }
+        self.select(&undone, reverts.to_vec(), Settings::Undo)
+    }
+
     /// The changes that have a revision after `base`, newest first.
     fn changes_after(&self, name: &str, base: u64) -> Result<Vec<FoundChange>, Error> {
         let subcluster = self.store.get(name)?;

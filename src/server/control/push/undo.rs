@@ -18,6 +18,7 @@ use ecconfigd_policy::access::Action;
 use ecconfigd_replication::Keyring;
 use ecconfigd_repository::{BOOT, SubclusterName, browse};
 use ecconfigd_settings::SETTINGS_NAME;
+use ecconfigd_state::Change;
 
 use super::PushOptions;
 use crate::rollouts::{history, local_status, reached_by};
@@ -93,9 +94,13 @@ pub(super) fn record_undo(
     selection: &ChangeSelection,
     options: &mut PushOptions,
 ) -> Result<(), Error> {
+    let recorded = &mut options.recorded;
     // Nobody knows yet what a scheduled undo will be committed on top of.
-    options.recorded.now |= options.at.is_none() && is_urgent_by_default(app, selector, selection)?;
-    options.recorded.reverts.clone_from(&selection.ids);
+    if !recorded.now && options.at.is_none() {
+        recorded.now = is_urgent_by_default(app, selector, selection)?;
+        recorded.is_now_by_default = recorded.now;
+    }
+    recorded.reverts.clone_from(&selection.ids);
     Ok(())
 }
 
@@ -106,49 +111,60 @@ fn is_urgent_by_default(
     selector: &ChangeSelector,
     selection: &ChangeSelection,
 ) -> Result<bool, Error> {
-    if selection.is_settings_only
-        || returns_to_stopped(app, selection)?.is_some()
-        || !returns_to_stable(app, selection)?
-    {
+    if selection.is_settings_only || !leaves_tested_files(app, selection)? {
         return Ok(false);
     }
     if matches!(selector, ChangeSelector::After(_)) {
         return Ok(true);
     }
+    let has_undo = records(app, selection).iter().any(|change| !change.options.reverts.is_empty());
+    Ok(!has_undo && is_spreading_or_newest(app, selection)?)
+}
 
+/// Whether an undo that was urgent by default when it was proposed still is. Meanwhile, a rollout may have completed, or
+/// a later change may need what the undo removes. Blocks.
+pub(crate) fn is_still_urgent(app: &App, undo: &Change) -> Result<bool, Error> {
+    let record =
+        |subcluster: &str, commit: Id| app.log.state().changes.committed_at(subcluster, commit);
+    let history = ChangeHistory { store: &app.store, record: &record };
+    let selection = history.undone_by(&undo.parts, &undo.options.reverts)?;
+    Ok(!selection.parts.is_empty()
+        && leaves_tested_files(app, &selection)?
+        && is_spreading_or_newest(app, &selection)?)
+}
+
+fn leaves_tested_files(app: &App, selection: &ChangeSelection) -> Result<bool, Error> {
+    Ok(returns_to_stopped(app, selection)?.is_none() && returns_to_stable(app, selection)?)
+}
+
+/// The selected changes that have a record.
+fn records(app: &App, selection: &ChangeSelection) -> Vec<CommittedChange> {
     let state = app.log.state();
     let parts = &selection.parts;
     let record =
         |id: &Id| parts.iter().find_map(|part| state.changes.committed_at(&part.subcluster, *id));
-    let undone: Vec<CommittedChange> = selection.ids.iter().filter_map(record).collect();
-    if undone.iter().any(|change| !change.options.reverts.is_empty()) {
-        return Ok(false);
-    }
+    selection.ids.iter().filter_map(record).collect()
+}
+
+/// Whether the changes are not yet stable everywhere, or their nodes are due no later change. Blocks.
+fn is_spreading_or_newest(app: &App, selection: &ChangeSelection) -> Result<bool, Error> {
+    let parts = &selection.parts;
     if !parts.iter().all(|part| is_stable_everywhere(app, part)) {
         return Ok(true);
     }
 
     // A change without a record has no number, so only its own repository shows whether it is the newest.
-    let Some(number) = undone.iter().map(|change| change.number).max() else {
+    let Some(number) = records(app, selection).iter().map(|change| change.number).max() else {
         return Ok(parts.iter().all(|part| part.contains(part.newest.revision)));
     };
-    Ok(!has_later_change(app, parts.iter().map(|part| part.subcluster.as_str()), number)?)
-}
-
-/// Whether the nodes that these repositories reach are also due a change with a higher number. Blocks.
-pub(crate) fn has_later_change<'a>(
-    app: &App,
-    names: impl Iterator<Item = &'a str>,
-    number: u64,
-) -> Result<bool, Error> {
     let mut repositories = BTreeSet::from([GLOBAL.to_owned()]);
-    repositories.extend(names.flat_map(|name| reached_by(app, name)));
+    repositories.extend(parts.iter().flat_map(|part| reached_by(app, &part.subcluster)));
     for name in repositories {
         if newest_change(app, &name)?.is_some_and(|(_, change)| change.number > number) {
-            return Ok(true);
+            return Ok(false);
         }
     }
-    Ok(false)
+    Ok(true)
 }
 
 /// Whether each subcluster in which the changes are stable has a record of a stable release with the files that the undo

@@ -82,7 +82,6 @@ fn store_orphan(
     let record = WaitingChange {
         name: name.to_owned(),
         version: state.next_proposal_version(),
-        pushed_after: state.last_change_number(),
         change: Change {
             parts: vec![part],
             author: String::new(),

@@ -36,8 +36,6 @@ pub struct WaitingChange {
     pub name: String,
     /// Increases with every push to any change, so that no decision about one version applies to another.
     pub version: u64,
-    /// The number of the newest committed change at its last push.
-    pub pushed_after: u64,
     /// The change as it was pushed last. It ends with its credential.
     pub change: Change,
     /// The account that pushed it last, whose budget it uses. `None` if root has moved a branch or deleted a half.

@@ -122,7 +122,6 @@ fn apply_push(
     let mut record = WaitingChange {
         name: name.clone(),
         version: state.next_proposal_version(),
-        pushed_after: state.last_change_number(),
         change: Change {
             parts: parts.clone(),
             author: sender.who.clone(),

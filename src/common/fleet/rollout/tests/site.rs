@@ -203,6 +203,7 @@ impl Site {
                 reverts: undone
                     .map(|revision| commit_id(name, revision.parse().unwrap()))
                     .collect(),
+                ..ChangeOptions::default()
             },
         };
         self.history.changes.push((change, file));

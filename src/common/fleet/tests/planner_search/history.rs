@@ -231,6 +231,7 @@ impl History {
                 now: change.is_urgent,
                 retry: change.retries,
                 reverts: reverts.collect(),
+                ..ChangeOptions::default()
             },
         }
     }

@@ -351,7 +351,6 @@ impl TestSite {
         let record = WaitingChange {
             name: "change".into(),
             version: 0,
-            pushed_after: 0,
             change: Change {
                 parts: vec![ChangePart { subcluster: name.into(), parent, commit }],
                 author: account.into(),
