@@ -942,6 +942,6 @@ fn node_reports_a_release_whose_health_check_is_failing() {
     let _pull =
         KillOnDrop(node.eccfg(&["pull", "--auto"]).env("ECCFG_HEALTH", health).spawn().unwrap());
     let details = || text(&other.run("nodes mta1"));
-    eventually("the node reports", || details().contains("not checked with these files"));
+    eventually("the node reports", || details().contains("failing for less than the confirm time"));
     assert!(!details().contains("healthy") && !site.status().contains("stopped"), "{}", details());
 }

@@ -49,7 +49,9 @@ fn health(node: &NodeStatus) -> String {
     let word = match node.health {
         NodeHealth::Healthy => "healthy",
         NodeHealth::Unhealthy => "unhealthy",
-        NodeHealth::Unknown => return "not checked with these files".to_owned(),
+        NodeHealth::Unknown => {
+            return "not checked yet, or failing for less than the confirm time".to_owned();
+        }
     };
     match node.health_checked {
         Some(time) => format!("{word}, checked {}", ago(node, time)),

@@ -47,7 +47,7 @@ pub fn explain(session: &Session, working_copy: &WorkingCopy) -> Result<(), Erro
     ));
     message = if working_copy.has_edited_samples()? {
         message.note(
-            "do not discard them, because the server has only packaged samples in their place",
+            "do not discard them, because the stable release has only packaged samples in their place",
         )
     } else {
         let command = discard_command(working_copy, &changes, &eccfg)?;
