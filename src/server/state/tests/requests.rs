@@ -373,7 +373,10 @@ impl Cluster {
         assert!(self.expected.values().any(|value| value == "administrator"));
 
         let records = audit_records(&effects);
-        assert_eq!(records.len(), usize::from(self.expected != before), "{records:?}");
+        // A token that has ended stays on the list until it is revoked, so that is an effect too.
+        let has_effect = self.expected != before
+            || state.api_tokens.iter().count() != self.log.state.api_tokens.iter().count();
+        assert_eq!(records.len(), usize::from(has_effect), "{records:?}");
         for record in records {
             self.records += 1;
             assert_eq!(
