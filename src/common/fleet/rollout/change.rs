@@ -156,22 +156,35 @@ pub fn pending_changes(
         return Vec::new();
     }
     let changes = between(log, subcluster, stable, release);
-    let undone = BTreeSet::from_iter(changes.iter().flat_map(|change| &change.options.reverts));
-    let mut pending = BTreeSet::new();
+    // The commits that have a part in the difference.
+    let mut effective = BTreeSet::new();
     for name in [subcluster, GLOBAL] {
         let mut differing = log.changed_files(name, stable.half(name), release.half(name));
         if let (GLOBAL, Some(files)) = (name, &mut differing) {
             files.remove(SETTINGS_NAME);
         }
         for change in log.changes(name, stable.half(name), release.half(name)) {
-            let part = change.part(name).filter(|part| !undone.contains(&part.commit));
-            let Some(part) = part else { continue };
+            let Some(part) = change.part(name) else { continue };
             let files = log.changed_files(name, part.parent, part.commit);
             if files.zip(differing.as_ref()).is_none_or(|(files, all)| !files.is_disjoint(all)) {
-                pending.insert(change.id());
+                effective.insert(part.commit);
             }
         }
     }
+    // An undo answers for the files of what it undoes, because a rollback can leave one as an undone change made it.
+    // Otherwise that file would become stable without a rollout.
+    for change in &changes {
+        if change.options.reverts.iter().any(|commit| effective.contains(commit)) {
+            effective.extend(change.parts.iter().map(|part| part.commit));
+        }
+    }
+    for commit in changes.iter().flat_map(|change| &change.options.reverts) {
+        effective.remove(commit);
+    }
+
+    let is_pending = |change: &&CommittedChange| {
+        change.parts.iter().any(|part| effective.contains(&part.commit))
+    };
     let describe = |change: &CommittedChange| {
         let revision = |name: &str| log.revision(name, change.part(name)?.commit);
         PendingChange {
@@ -183,7 +196,7 @@ pub fn pending_changes(
             is_unrecorded: change.number == 0,
         }
     };
-    changes.iter().filter(|change| pending.contains(&change.id())).map(describe).collect()
+    changes.iter().filter(is_pending).map(describe).collect()
 }
 
 /// The commits that `changes`, which are oldest first, have reverted. A revert that was itself reverted does not count:

@@ -81,6 +81,14 @@ fn stop_ends_when_its_changes_are_no_longer_pending_or_are_retried() {
 }
 
 #[test]
+fn rollback_that_keeps_the_files_of_an_undone_change_has_a_rollout() {
+    // Revision 3 has taken back revision 2, so the rollback to revision 1 changes only `b`.
+    let script = "commit a, 01 confirmed, commit a, 0 rejected, commit b, = stopped 22, \
+                  commit b undo=2 undo=3 undo=4, = running updates 52";
+    check(WAVES, &[script]);
+}
+
+#[test]
 fn undo_ends_a_rollout_in_any_wave() {
     check(
         WAVES,
