@@ -131,9 +131,11 @@ pub(super) fn next_rollout(
         return None;
     }
     let released = draft.pending(state.released());
-    // A failure of the next commit would stop an undo too, which brings the undone change back.
+    // A failure of the next commit would stop an undo too, which brings the undone change back. Only a further urgent
+    // undo is worth that, because any other leaves untested files.
     let has_undo = released.iter().any(|change| change.is_undo);
-    let has_other = pending.iter().any(|change| !change.is_undo && !change.is_among(&released));
+    let mut new = pending.iter().filter(|change| !change.is_among(&released));
+    let has_other = new.any(|change| !(change.is_undo && change.is_urgent));
     if has_undo && has_other && !is_blocked {
         return None;
     }

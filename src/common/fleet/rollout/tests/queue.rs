@@ -43,7 +43,11 @@ fn commit_waits_for_the_direct_rollout_of_an_undo() {
     let script = "commit a, 0 confirmed, commit a undo=2, commit b, = running updates 33, 0 confirmed, \
                   01 rejected, = stopped 33";
     let urgent = "commit a, 0 confirmed, commit a undo=2, commit b now, = running updates 33";
-    check("", &[script, urgent]);
+    let older = "commit b, 0 confirmed, commit a, 0 confirmed, commit a undo=3 now, commit b undo=2, \
+                 = running updates 44";
+    let rollback = "commit b, 0 confirmed, commit a, 0 confirmed, commit a undo=3 now, commit b undo=2 now, \
+                    = running updates 55";
+    check("", &[script, urgent, older, rollback]);
 }
 
 #[test]
