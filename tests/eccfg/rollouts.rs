@@ -858,6 +858,17 @@ fn undo_is_urgent_only_with_a_record_of_the_files_that_it_returns_to() {
 }
 
 #[test]
+fn rollback_is_not_urgent_behind_the_rollout_of_a_change_that_may_need_it() {
+    let site = Site::new("bake = 0");
+    let node = &site.nodes[1];
+    site.clone.push_file("a.conf", "needed\n");
+    succeeds(site.run_while_pulling("rollout wait"));
+    site.server.git().clone_of("global").push_file("b.conf", "needs a.conf\n");
+    let printed = text(&node.run("rollback --dry-run 2"));
+    assert!(printed.contains("in waves") && !printed.contains("urgent"), "{printed}");
+}
+
+#[test]
 fn urgent_commit_behind_an_undo_is_not_said_to_wait_for_the_freeze() {
     let site = Site::without_waves();
     let node = &site.nodes[1];

@@ -111,14 +111,18 @@ fn is_urgent_by_default(
     selector: &ChangeSelector,
     selection: &ChangeSelection,
 ) -> Result<bool, Error> {
-    if selection.is_settings_only || !leaves_tested_files(app, selection)? {
+    let state = app.log.state();
+    let parts = &selection.parts;
+    let record =
+        |id: &Id| parts.iter().find_map(|part| state.changes.committed_at(&part.subcluster, *id));
+    let is_rollback = matches!(selector, ChangeSelector::After(_));
+    let mut undone = selection.ids.iter().filter_map(record);
+    if selection.is_settings_only
+        || !is_rollback && undone.any(|change| !change.options.reverts.is_empty())
+    {
         return Ok(false);
     }
-    if matches!(selector, ChangeSelector::After(_)) {
-        return Ok(true);
-    }
-    let has_undo = records(app, selection).iter().any(|change| !change.options.reverts.is_empty());
-    Ok(!has_undo && is_spreading_or_newest(app, selection)?)
+    leaves_tested_files(app, selection)
 }
 
 /// Whether an undo that was urgent by default when it was proposed still is. Meanwhile, a rollout may have completed, or
@@ -128,43 +132,11 @@ pub(crate) fn is_still_urgent(app: &App, undo: &Change) -> Result<bool, Error> {
         |subcluster: &str, commit: Id| app.log.state().changes.committed_at(subcluster, commit);
     let history = ChangeHistory { store: &app.store, record: &record };
     let selection = history.undone_by(&undo.parts, &undo.options.reverts)?;
-    Ok(!selection.parts.is_empty()
-        && leaves_tested_files(app, &selection)?
-        && is_spreading_or_newest(app, &selection)?)
+    Ok(!selection.parts.is_empty() && leaves_tested_files(app, &selection)?)
 }
 
 fn leaves_tested_files(app: &App, selection: &ChangeSelection) -> Result<bool, Error> {
     Ok(returns_to_stopped(app, selection)?.is_none() && returns_to_stable(app, selection)?)
-}
-
-/// The selected changes that have a record.
-fn records(app: &App, selection: &ChangeSelection) -> Vec<CommittedChange> {
-    let state = app.log.state();
-    let parts = &selection.parts;
-    let record =
-        |id: &Id| parts.iter().find_map(|part| state.changes.committed_at(&part.subcluster, *id));
-    selection.ids.iter().filter_map(record).collect()
-}
-
-/// Whether the changes are not yet stable everywhere, or their nodes are due no later change. Blocks.
-fn is_spreading_or_newest(app: &App, selection: &ChangeSelection) -> Result<bool, Error> {
-    let parts = &selection.parts;
-    if !parts.iter().all(|part| is_stable_everywhere(app, part)) {
-        return Ok(true);
-    }
-
-    // A change without a record has no number, so only its own repository shows whether it is the newest.
-    let Some(number) = records(app, selection).iter().map(|change| change.number).max() else {
-        return Ok(parts.iter().all(|part| part.contains(part.newest.revision)));
-    };
-    let mut repositories = BTreeSet::from([GLOBAL.to_owned()]);
-    repositories.extend(parts.iter().flat_map(|part| reached_by(app, &part.subcluster)));
-    for name in repositories {
-        if newest_change(app, &name)?.is_some_and(|(_, change)| change.number > number) {
-            return Ok(false);
-        }
-    }
-    Ok(true)
 }
 
 /// Whether each subcluster in which the changes are stable has a record of a stable release with the files that the undo
@@ -175,18 +147,22 @@ fn returns_to_stable(app: &App, selection: &ChangeSelection) -> Result<bool, Err
         let Some(before) = revision_before(selection, name) else { continue };
         let last = part.revisions().next().unwrap_or_default();
         for reached in reached_by(app, name) {
-            let Some(stable) = local_status(app, &reached).stable else { continue };
-            let revision = stable.half(name).revision;
-            if revision <= before {
+            let status = local_status(app, &reached);
+            let Some(stable) = status.stable else { continue };
+            if stable.half(name).revision <= before {
                 continue;
             }
-            let has_later =
-                revision > last && !changed_files(app, name, last, revision)?.is_empty();
-            let result = [reached.as_str(), GLOBAL].map(|half| {
-                (half, revision_before(selection, half).unwrap_or(stable.half(half).revision))
-            });
-            if has_later || !was_stable(app, &reached, stable, result)? {
-                return Ok(false);
+            // The undo waits for a rollout that is ahead of it, and then applies to that release.
+            for release in [stable].into_iter().chain(status.release) {
+                let revision = release.half(name).revision;
+                let has_later =
+                    revision > last && !changed_files(app, name, last, revision)?.is_empty();
+                let result = [reached.as_str(), GLOBAL].map(|half| {
+                    (half, revision_before(selection, half).unwrap_or(release.half(half).revision))
+                });
+                if has_later || !was_stable(app, &reached, stable, result)? {
+                    return Ok(false);
+                }
             }
         }
     }
@@ -287,14 +263,6 @@ fn remaining_revision(
     let remaining = changed_files(app, name, base, result)?;
     let stopped = changed_files(app, name, base, last)?;
     Ok(stopped.iter().any(|path| remaining.contains(path)).then_some(last))
-}
-
-fn is_stable_everywhere(app: &App, part: &SelectedPart) -> bool {
-    let newest = part.revisions().next().unwrap_or_default();
-    reached_by(app, &part.subcluster).iter().all(|name| {
-        let stable = local_status(app, name).stable;
-        stable.is_none_or(|stable| stable.half(&part.subcluster).revision >= newest)
-    })
 }
 
 /// The last revision and the record of the newest change that reaches a mail server, which one to the settings alone does
