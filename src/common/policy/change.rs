@@ -66,6 +66,11 @@ impl ConfigChange<'_> {
         active: &ActiveSettings,
         paths: &[String],
     ) -> Result<(), PolicyRejection> {
+        // The rules name files, so they would let anybody add commits without any, which every node stores forever.
+        if paths.is_empty() && self.authorizes_each_commit(active) {
+            return Err(PolicyRejection::ChangesNoFile);
+        }
+
         let is_settings_path = |path: &String| path.split('/').next() == Some(SETTINGS_NAME);
         // Locked settings must not block the commit that repairs them.
         let changes_only_settings = self.subcluster == GLOBAL && paths.iter().all(is_settings_path);
@@ -173,6 +178,13 @@ mod tests {
         };
         assert!(change.authorizes_each_commit(&active("invalid {")));
         assert!(!change.authorizes_each_commit(&active("")));
+    }
+
+    #[test]
+    fn rules_cannot_be_avoided_by_changing_no_file() {
+        let push = |settings| authorize(settings, ChangeSource::Push, "west", &[]);
+        assert_eq!(push("approval { required = 1 }"), Err(PolicyRejection::ChangesNoFile));
+        assert_eq!(push(""), Ok(()));
     }
 
     #[test]

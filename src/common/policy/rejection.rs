@@ -38,6 +38,7 @@ pub enum PolicyRejection {
         path: String,
     },
     Renumbers,
+    ChangesNoFile,
     SeveralRevisions {
         count: usize,
     },
@@ -189,6 +190,8 @@ impl ToMessage for PolicyRejection {
             Self::Renumbers => Message::new("this push would renumber existing revisions")
                 .note("the latest revision must be the first parent of a merge")
                 .hint("to put your commits on top of it, run `git pull --rebase origin boot`"),
+            Self::ChangesNoFile => Message::new("this push changes no file")
+                .note("a subcluster with writers or approvals accepts no push of only empty commits"),
             Self::SeveralRevisions { count } => Message::new(format!(
                 "this change would create {count} revisions, but only its result was reviewed"
             ))
@@ -352,9 +355,11 @@ impl From<PolicyRejection> for Problem {
         use PolicyRejection::*;
         let code = match rejection {
             NeedsApproval { .. } => ErrorCode::ApprovalRequired,
-            NotAWriter { .. } | Renumbers | SeveralRevisions { .. } | SettingsLocked(_) => {
-                ErrorCode::Rejected
-            }
+            NotAWriter { .. }
+            | Renumbers
+            | ChangesNoFile
+            | SeveralRevisions { .. }
+            | SettingsLocked(_) => ErrorCode::Rejected,
             ProtectedSubcluster { .. }
             | UnapprovedCopy { .. }
             | ProposalMoved { .. }
