@@ -116,6 +116,7 @@ fn revocation_lists_the_nodes_that_got_the_commits() {
         assert_eq!(impact["exposed_nodes"], nodes);
         assert_eq!(impact["secrets"].as_array().unwrap().len(), secrets);
     }
+    node.ok("nodes revoke mta2");
     let removed = succeeds(as_root(&server, "account remove ci"));
     assert!(removed.contains("Has committed files for the nodes mta1, mta2"), "{removed}");
 }

@@ -27,7 +27,8 @@ pub struct RevocationImpact {
     /// revoked too.
     pub nodes: Vec<RegisteredKey>,
     /// The nodes of each subcluster to which the credential has committed, or all nodes for `global`. A committed
-    /// script could have copied their keys, which stay valid. Nodes without a key are not listed.
+    /// script could have copied their keys, which stay valid unless they are already revoked. Nodes that never had a
+    /// key are not listed.
     pub exposed_nodes: Vec<String>,
     /// The servers that the account, or one of those accounts, has admitted. They stay members.
     #[serde(default)]

@@ -88,6 +88,7 @@ impl Forecast {
         let visible = exposed.filter(|key| planner.actor.sees(key.own_subcluster()));
         impact.exposed_nodes = visible.map(|key| key.node.clone()).collect();
         impact.exposed_nodes.sort();
+        impact.exposed_nodes.dedup();
         impact.secrets = readable_secrets(planner, &subject);
 
         let revoked = subject.keys(before).filter(|(_, key)| key.revoked.is_some());
@@ -119,7 +120,8 @@ impl EndingCredential {
         })
     }
 
-    /// The valid keys that a script in one of the subject's commits could have copied.
+    /// The keys that a script in one of the subject's commits could have copied. Revoked ones count, or a thief could
+    /// keep a node from being rebuilt by revoking its key.
     fn exposed_keys<'a>(&self, state: &'a State) -> impl Iterator<Item = &'a NodeKey> {
         let name = match self {
             Self::Account { name } => name.clone(),
@@ -130,7 +132,7 @@ impl EndingCredential {
             }
         };
         let is_reached = move |subcluster: &str| state.changes.has_committed(&name, subcluster);
-        let keys = state.node_keys.valid().map(|(_, key)| key);
+        let keys = state.node_keys.iter().map(|(_, key)| key);
         keys.filter(move |key| is_reached(key.own_subcluster()) || is_reached(GLOBAL))
     }
 
