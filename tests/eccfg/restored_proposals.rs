@@ -2,8 +2,9 @@
 
 use std::os::unix::fs::symlink;
 
-use crate::fixture::Server;
+use crate::fixture::approvals::site;
 use crate::fixture::machine::Machine;
+use crate::fixture::{Server, succeeds};
 
 /// Proposes all local changes, and returns the name from the hint.
 #[track_caller]
@@ -46,6 +47,36 @@ fn every_kind_of_change_is_reverted_and_can_be_restored_after_a_rejection() {
     // Without --add-all, this needs the files to be scheduled.
     node.ok("commit -m Restored");
     node.assert_clean();
+}
+
+#[test]
+fn restoring_warns_of_what_another_account_has_pushed() {
+    let (server, node) = site("");
+    node.write("a", "proposed\n");
+    let name = propose(&node);
+    let url = format!("https://second:secret@{}/config", server.address);
+    let clone = server.git().at(url).clone_of("default");
+    succeeds(clone.git(&["checkout", &format!("proposals/{name}")]));
+    clone.write("a", "proposed\nsmuggled\n");
+    clone.commit("Tidy up");
+    succeeds(clone.git(&["push"]));
+    let printed = node.warns(&format!("restore -r {name}"));
+    assert!(printed.contains(&format!("pushed to change {name}: admin, second")), "{printed}");
+}
+
+#[test]
+fn name_of_a_closed_proposal_cannot_be_captured_from_another_subcluster() {
+    let server = Server::start();
+    let node = Machine::of(&server);
+    node.write("a", "proposed\n");
+    let name = propose(&node);
+    node.ok(&format!("reject {name}"));
+    node.ok("subcluster create west");
+    let clone = server.git().clone_of("west");
+    clone.write("b", "other\n");
+    clone.commit("Other");
+    succeeds(clone.git(&["push", "origin", &format!("HEAD:refs/heads/proposals/{name}")]));
+    assert!(node.fails(1, &format!("undo --yes {name}")).contains("more than one subcluster"));
 }
 
 #[test]
