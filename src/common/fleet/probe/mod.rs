@@ -24,7 +24,7 @@ use ecconfigd_settings::Settings;
 
 pub use baseline::ProbeBaseline;
 pub use certificate::ServerCertificate;
-pub use round::{CheckOutcome, CheckResult, ProbeRound, is_about_helo};
+pub use round::{CheckOutcome, CheckResult, ProbeRound, TIMED_OUT, is_about_helo};
 pub use strikes::{ProbeStrikes, ProbeVerdict, STRIKES};
 pub use target::{InvalidListener, ProbeCheck, ProbeTarget, parse_listeners, targets};
 

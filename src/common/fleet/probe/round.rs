@@ -8,6 +8,9 @@ use std::time::Duration;
 use super::target::inbound_port;
 use super::{ProbeCheck, ProbeTarget, ServerCertificate};
 
+/// The cause of a failure if no reply has arrived in time.
+pub const TIMED_OUT: &str = "timed out";
+
 /// How a check has ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CheckOutcome {
@@ -70,7 +73,8 @@ impl CheckResult {
     }
 
     /// Whether a recipient that must be accepted would be refused for any outside client: as relaying, by a final rule,
-    /// or with an error of the mail system (RFC 3463). Greylisting and DNS rules concern only the probe's address.
+    /// with an error of the mail system (RFC 3463), or by silence. Greylisting and DNS rules concern only the probe's
+    /// address.
     pub fn is_refused_for_outsiders(&self) -> bool {
         let ProbeCheck::Accept(to) = &self.check else { return false };
         let reply = self.cause().unwrap_or_default().replace(to, "");
@@ -79,7 +83,13 @@ impl CheckResult {
         !is_submission
             && (is_about_relaying(&reply)
                 || reply.contains("Access denied")
-                || reply.contains(" 4.3."))
+                || reply.contains(" 4.3.")
+                || self.has_timed_out())
+    }
+
+    /// Whether no reply has arrived in time.
+    pub fn has_timed_out(&self) -> bool {
+        self.cause() == Some(TIMED_OUT)
     }
 
     /// The reply or the error, unless the check has passed.
@@ -249,6 +259,7 @@ mod tests {
             (25, "454 4.7.1 <relay@b>: Relay access denied", true),
             (25, "451 4.3.5 Server configuration error", true),
             (25, "554 5.7.1 <relay@b>: Recipient address rejected: Access denied", true),
+            (25, TIMED_OUT, true),
             (587, "554 5.7.1 <relay@b>: Recipient address rejected: Access denied", false),
             (25, "450 4.2.0 <relay@b>: Recipient address rejected: Greylisted", false),
             (25, "450 4.7.25 Client host rejected: cannot find your hostname", false),

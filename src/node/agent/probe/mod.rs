@@ -214,7 +214,7 @@ pub fn survey(context: Context<'_>, rules: &ProbeRules, listeners: &[SmtpListene
     targets.retain(smtp::is_local);
     let round = smtp::run_round(&targets, MAX_REPLY_TIMEOUT, &redactor(context));
     let mut failures: Vec<String> = round.problems().map(ToString::to_string).collect();
-    let mut is_only_silent = round.problems().all(|result| result.cause() == Some(smtp::TIMED_OUT));
+    let mut is_only_silent = round.problems().all(|result| result.has_timed_out());
     if let Some(failure) = ProbeCommand::of(context).and_then(|command| command.run().err()) {
         failures.push(failure.last_line());
         is_only_silent = false;

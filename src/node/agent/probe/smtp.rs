@@ -12,7 +12,7 @@ use ecconfigd_base::message::shorten;
 use ecconfigd_base::time::unix_now;
 use ecconfigd_client::Redactor;
 use ecconfigd_fleet::probe::{
-    CheckOutcome, CheckResult, MAX_REPLY_TIMEOUT, ProbeCheck, ProbeRound, ProbeTarget,
+    CheckOutcome, CheckResult, MAX_REPLY_TIMEOUT, ProbeCheck, ProbeRound, ProbeTarget, TIMED_OUT,
     is_about_helo,
 };
 use ecconfigd_settings::{is_helo_name, is_probe_address};
@@ -30,8 +30,6 @@ const MAX_REPLY: usize = 8 << 10;
 const MAX_QUOTED: usize = 120;
 /// Maximum duration of a connection, however promptly each reply arrives.
 const MAX_SESSION: Duration = Duration::from_secs(40);
-/// The cause of a failure if no reply has arrived in time.
-pub const TIMED_OUT: &str = "timed out";
 const NOT_ADVERTISED: &str = "not advertised";
 /// A reserved domain that exists in the DNS. Replies quote the address, so it must not contain the word "relay".
 const OUTSIDE_RECIPIENT: &str = "eccfg-probe@example.net";
@@ -67,7 +65,7 @@ fn run(target: &ProbeTarget, timeout: Duration, redactor: &Redactor) -> ProbeRou
     session.checks.retain(|check| *check != ProbeCheck::Relay);
     let mut round = run_session(&session, timeout, redactor);
     // More sessions with a mail server that hangs would only delay the revert.
-    let is_stuck = round.results.iter().any(|result| result.cause() == Some(TIMED_OUT));
+    let is_stuck = round.results.iter().any(CheckResult::has_timed_out);
     if is_stuck || !target.checks.contains(&ProbeCheck::Relay) {
         return round;
     }
@@ -80,7 +78,7 @@ fn run(target: &ProbeTarget, timeout: Duration, redactor: &Redactor) -> ProbeRou
     let mut best: Option<CheckResult> = None;
     for source in relay_sources(target) {
         session.source = Some(source);
-        let mut attempt = run_session(&session, timeout, redactor);
+        let mut attempt = run_outside_session(&session, timeout, redactor);
         let mut results = std::mem::take(&mut attempt.results);
         let result = results.pop_if(|result| result.check == ProbeCheck::Relay);
         for denied in results.into_iter().filter(CheckResult::is_refused_for_outsiders) {
@@ -98,6 +96,32 @@ fn run(target: &ProbeTarget, timeout: Duration, redactor: &Redactor) -> ProbeRou
         }
     }
     round.results.extend(best);
+    round
+}
+
+/// Runs a session from an address that may not be trusted, so that each recipient that it refuses has a result.
+fn run_outside_session(target: &ProbeTarget, timeout: Duration, redactor: &Redactor) -> ProbeRound {
+    let mut round = run_session(target, timeout, redactor);
+    // An outside client meets more rules than a trusted one, and a new rule may be slow without being broken.
+    let is_silent =
+        |result: &CheckResult| result.has_timed_out() && result.is_refused_for_outsiders();
+    if timeout < MAX_REPLY_TIMEOUT && round.results.iter().any(is_silent) {
+        let rejections = round.rejections;
+        round = run_session(target, MAX_REPLY_TIMEOUT, redactor);
+        round.rejections += rejections;
+    }
+
+    // A refused greeting or EHLO stands in for the replies to the recipients. A late one may only mean that the probe's
+    // address has no name in the DNS.
+    if let [greeting] = &round.results[..]
+        && greeting.has_failed()
+        && !greeting.has_timed_out()
+    {
+        let accepted = target.checks.iter().filter(|check| matches!(check, ProbeCheck::Accept(_)));
+        round.results = accepted
+            .map(|check| CheckResult { check: check.clone(), ..greeting.clone() })
+            .collect();
+    }
     round
 }
 
@@ -735,6 +759,41 @@ mod tests {
         assert_eq!(open, Some(CheckOutcome::Failed("250".into())));
         let closed = outcome("450 4.1.2 Domain not found\r\n550 relaying denied");
         assert_eq!(closed, Some(CheckOutcome::Passed));
+    }
+
+    #[test]
+    fn recipient_fails_if_outside_clients_are_refused_early_or_late() {
+        let timeout = Duration::from_millis(300);
+        // Outside clients get `first` at once, and `rest` after the timeout.
+        let problems_with = |first: &'static str, rest: &'static str| {
+            let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+            let rules = ProbeRules { reject: Vec::new(), ..rules() };
+            let mut targets = targets(&rules, &[listener.local_addr().unwrap()]);
+            targets[0].checks.push(ProbeCheck::Relay);
+            let serve = move |mut stream: TcpStream, peer: SocketAddr| {
+                if peer.ip() == Ipv4Addr::LOCALHOST {
+                    stream.write_all(b"220\r\n250\r\n250\r\n250\r\n250\r\n221\r\n")?;
+                } else {
+                    stream.write_all(first.as_bytes())?;
+                    thread::sleep(timeout * 2);
+                    write!(stream, "{rest}550 relaying denied\r\n250\r\n221\r\n")?;
+                }
+                stream.read_to_end(&mut Vec::new())
+            };
+            thread::spawn(move || {
+                while let Ok((stream, peer)) = listener.accept() {
+                    thread::spawn(move || serve(stream, peer));
+                }
+            });
+            problems(&run_round(&targets, timeout, &Redactor::default())).concat()
+        };
+        let before_rcpt = "220\r\n250\r\n250\r\n";
+        assert_eq!(problems_with(before_rcpt, "250\r\n"), "");
+        assert!(
+            problems_with(before_rcpt, "451 4.3.5 late\r\n").ends_with("accepted: 451 4.3.5 late")
+        );
+        assert!(problems_with("451 4.3.5 early\r\n", "").ends_with("accepted: 451 4.3.5 early"));
+        assert_eq!(problems_with("450 4.7.25 no host name\r\n", ""), "");
     }
 
     #[test]

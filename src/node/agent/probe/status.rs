@@ -13,7 +13,7 @@ use ecconfigd_fleet::probe::{MAX_REPLY_TIMEOUT, MIN_REPLY_TIMEOUT, ProbeBaseline
 use ecconfigd_worktree::WorkingCopy;
 use serde::{Deserialize, Serialize};
 
-use super::smtp::{TIMED_OUT, is_local};
+use super::smtp::is_local;
 use super::{NodeProbe, ProbeCommand, listeners, run_with_retry, stanza};
 use crate::mail_server::reload;
 use crate::report::{is_node_working_copy, report_status};
@@ -111,8 +111,7 @@ fn examine(
     let round = run_with_retry(context, &targets, timeout);
     for result in round.problems() {
         let has_worked = status.expected.as_ref().is_some_and(|expected| expected.covers(result));
-        if is_requested || has_worked || (result.has_failed() && result.cause() != Some(TIMED_OUT))
-        {
+        if is_requested || has_worked || (result.has_failed() && !result.has_timed_out()) {
             problems.push(result.to_string());
         }
     }
