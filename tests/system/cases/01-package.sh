@@ -67,6 +67,7 @@ lrwxrwxrwx /usr/bin/ecconfigd
 -rw-r--r-- /usr/share/ecconfigd/services/postfix-count.awk
 -rw-r--r-- /usr/share/ecconfigd/services/postfix.conf
 -rw-r--r-- /usr/share/ecconfigd/services/rspamd.conf
+-rwxr-xr-x /usr/share/ecconfigd/services/opendkim-keys
 -rwxr-xr-x /usr/share/ecconfigd/services/postfix-service
 -rw-r--r-- /usr/share/ecconfigd/monitoring/alerts.yml
 -rw-r--r-- /usr/share/ecconfigd/monitoring/dashboard.json
