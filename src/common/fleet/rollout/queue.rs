@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use ecconfigd_api::{RolloutOutcome, Timestamp, WaitReason};
+use ecconfigd_api::{Release, RolloutOutcome, Timestamp, WaitReason};
 use ecconfigd_momentum::GLOBAL;
 
 use super::change::{self, CommittedChange, PendingChange};
@@ -82,7 +82,7 @@ pub(super) fn step(draft: &mut SubclusterDraft<'_>, timers: &mut Timers) -> bool
         stops::stop_rollout(draft, cause);
     } else if let Some(is_direct) = next_rollout(draft, &pending, is_blocked) {
         start(draft, is_direct, Some(replaceable_until));
-    } else if !is_subset(&draft.pending(candidate), &pending) {
+    } else if is_taken_back(draft, candidate, &pending) {
         draft.state.end_rollout(RolloutOutcome::Undone, input.now);
     } else {
         if is_blocked && !timers.is_blocked {
@@ -110,6 +110,31 @@ fn apply_current_facts(draft: &mut SubclusterDraft<'_>, pending: &[PendingChange
     let latest = state.candidate().unwrap_or(state.stable);
     state.has_queued = !input.log.pending(name, latest.id(), state.newest.id()).is_empty();
     state.has_pending_global = pending.iter().any(|change| change.global.is_some());
+}
+
+/// Whether a change of the `candidate` is no longer `pending`. A rollback does not take back a direct undo if it also
+/// covers what that has undone, because ending the rollout would return that to the nodes.
+fn is_taken_back(
+    draft: &SubclusterDraft<'_>,
+    candidate: Release,
+    pending: &[PendingChange],
+) -> bool {
+    let mut gone = draft.pending(candidate).to_vec();
+    gone.retain(|change| !change.is_among(pending));
+    if gone.is_empty() {
+        return false;
+    }
+    let SubclusterDraft { input, name, .. } = *draft;
+    let state = &*draft.state;
+    let later = change::between(input.log, name, candidate.id(), state.newest.id());
+    let reverted = change::reverted(&later);
+    for change in change::between(input.log, name, state.stable.id(), state.released().id()) {
+        let undone = &change.options.reverts;
+        if !undone.is_empty() && undone.iter().all(|commit| reverted.contains(commit)) {
+            gone.retain(|other| other.id != change.id());
+        }
+    }
+    !gone.is_empty()
 }
 
 fn is_subset(changes: &[PendingChange], others: &[PendingChange]) -> bool {

@@ -51,6 +51,13 @@ fn commit_waits_for_the_direct_rollout_of_an_undo() {
 }
 
 #[test]
+fn rollback_past_an_urgent_undo_waits_for_it() {
+    let script = "commit b, 01 confirmed, commit a, 01 confirmed, commit a undo=3 now, \
+                  commit b undo=2 undo=3 undo=4, = running updates 44, 01 confirmed, = running updates 54";
+    check(WAVES, &[script]);
+}
+
+#[test]
 fn urgent_change_does_not_overtake() {
     check(
         r#"waves = ( "50%" ) freeze = yes"#,
