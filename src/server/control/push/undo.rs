@@ -153,7 +153,8 @@ fn returns_to_stable(app: &App, selection: &ChangeSelection) -> Result<bool, Err
                 continue;
             }
             // The undo waits for a rollout that is ahead of it, and then applies to that release.
-            for release in [stable].into_iter().chain(status.release) {
+            let candidate = status.release.filter(|_| status.started.is_some());
+            for release in [stable].into_iter().chain(candidate) {
                 let revision = release.half(name).revision;
                 let has_later =
                     revision > last && !changed_files(app, name, last, revision)?.is_empty();
