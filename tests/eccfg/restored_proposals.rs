@@ -61,7 +61,7 @@ fn restoring_warns_of_what_another_account_has_pushed() {
     clone.commit("Tidy up");
     succeeds(clone.git(&["push"]));
     let printed = node.warns(&format!("restore -r {name}"));
-    assert!(printed.contains(&format!("pushed to change {name}: admin, second")), "{printed}");
+    assert!(printed.contains("it was pushed by admin, second"), "{printed}");
 }
 
 #[test]

@@ -72,6 +72,11 @@ impl Remote {
         ConnectOptions::default().connect(addresses, tls)
     }
 
+    /// The name that this connection has logged in with.
+    pub fn account(&self) -> Option<&str> {
+        self.client.credentials.as_ref().map(|credentials| credentials.name.as_str())
+    }
+
     /// Sends these credentials with all later requests.
     pub fn log_in(&mut self, credentials: &Credentials) {
         let authorization = match credentials.source {

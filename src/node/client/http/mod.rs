@@ -45,7 +45,7 @@ pub(crate) struct HttpClient {
     /// Distinguishes this machine from a clone with the same key.
     machine: Option<HeaderValue>,
     authorization: Option<HeaderValue>,
-    credentials: Option<Credentials>,
+    pub(crate) credentials: Option<Credentials>,
     connection: Option<HttpConnection>,
     /// Whether to retry when the server is busy.
     pub(crate) waits_while_busy: bool,

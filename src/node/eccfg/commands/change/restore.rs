@@ -113,19 +113,21 @@ fn restore_change(
     }
     expire_scan(working_copy);
     // Any administrator can push to a proposal, and could approve their part once another has committed it as their own.
-    let authors = printable(status.proposed_by.join(", ").as_bytes()).to_string();
-    if status.proposed_by.len() > 1 {
+    if status.proposed_by.iter().any(|account| Some(account.as_str()) != remote.account()) {
+        let authors = printable(status.proposed_by.join(", ").as_bytes()).to_string();
         session.output.warn(
-            Message::new(format!("several accounts have pushed to change {name}: {authors}"))
-                .note("if you commit it, their edits count as yours, and they can approve them")
-                .hint("to review it first, run `eccfg diff`"),
+            Message::new(format!(
+                "change {name} has commits that are not yours; it was pushed by {authors}"
+            ))
+            .note("if you commit it, their edits count as yours, and they can approve them")
+            .hint("to review it first, run `eccfg diff`"),
         );
     }
     session.output.info(if result.files.is_empty() {
         "Nothing to restore: the working copy already has these changes".to_owned()
     } else {
         format!(
-            "Restored change {name} by {authors} as local changes. To submit them again, run `eccfg commit`."
+            "Restored change {name} as local changes. To submit them again, run `eccfg commit`."
         )
     });
     Ok(())
