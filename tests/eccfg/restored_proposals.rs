@@ -2,7 +2,7 @@
 
 use std::os::unix::fs::symlink;
 
-use crate::fixture::approvals::site;
+use crate::fixture::approvals::{SECOND, site};
 use crate::fixture::machine::Machine;
 use crate::fixture::{Server, succeeds};
 
@@ -65,12 +65,13 @@ fn restoring_warns_of_what_another_account_has_pushed() {
 }
 
 #[test]
-fn name_of_a_closed_proposal_cannot_be_captured_from_another_subcluster() {
-    let server = Server::start();
-    let node = Machine::of(&server);
+fn name_of_a_committed_proposal_cannot_be_captured_from_another_subcluster() {
+    let (server, node) = site("rollout { bake = 0 }");
     node.write("a", "proposed\n");
     let name = propose(&node);
-    node.ok(&format!("reject {name}"));
+    node.ok(&format!("{SECOND} approve {name}"));
+    node.ok("pull");
+    node.ok("rollout wait");
     node.ok("subcluster create west");
     let clone = server.git().clone_of("west");
     clone.write("b", "other\n");

@@ -120,18 +120,22 @@ pub fn find(
     wanted: &str,
 ) -> Result<Option<ListedChange>, Error> {
     let mut found = fetch(session, remote, Some(wanted))?;
-    // A name can be used again, so one that has ended must not make another ambiguous. That holds only within a
-    // subcluster, or an account that is limited to another could capture the name.
-    let open = found.iter().filter(|change| !change.wait.state.has_ended());
-    let reused = Vec::from_iter(open.map(|change| change.subclusters.clone()));
-    found.retain(|change| !change.wait.state.has_ended() || !reused.contains(&change.subclusters));
+    // A name can be used again, so one that has ended must not make another ambiguous.
+    if found.iter().any(|change| !change.wait.state.has_ended()) {
+        found.retain(|change| !change.wait.state.has_ended());
+    }
     if found.len() > 1 {
-        return Err(Error::refused(
-            format!("change {wanted:?} exists in more than one subcluster"),
-            [&format!("specify it as SUBCLUSTER/{wanted}")],
-        ));
+        return Err(ambiguous(wanted));
     }
     Ok(found.pop())
+}
+
+/// The error for an ID that names changes in several subclusters.
+pub fn ambiguous(wanted: &str) -> Error {
+    Error::refused(
+        format!("change {wanted:?} exists in more than one subcluster"),
+        [&format!("specify it as SUBCLUSTER/{wanted}")],
+    )
 }
 
 /// All changes, or those with the ID `ID` or `SUBCLUSTER/ID`.

@@ -27,31 +27,55 @@ pub fn undo(
     let UndoOptions { global, submit, change } = options;
     let (mut remote, _) = session.connect_to_any(LoginAs::Caller)?;
     let name = || subcluster(session, *global);
-    let path = |name: &str| format!("/subclusters/{}/undo", percent_encode(name));
     let target = match change.as_deref() {
-        None => remote.get(&path(&name()?))?,
+        None => remote.get(&undo_path(&name()?))?,
         Some(text) if plain_number(text).is_some() => {
             find_in_history(session, &mut remote, name()?, text)?
         }
         Some(id) => match changes::find(session, &mut remote, id)? {
-            Some(listed) => match listed.revisions.first() {
-                Some(span) => UndoTarget {
-                    subcluster: span.subcluster.clone(),
-                    undo: ChangeSelector::Revision(span.last),
-                },
-                None => return cancel(session, &listed, submit, &mut submission.result),
-            },
-            None => {
-                let (prefix, wanted) = proposals::split_name(id);
-                let name = prefix.map_or_else(name, |prefix| Ok(prefix.to_owned()))?;
-                match remote.get(&format!("{}?id={}", path(&name), percent_encode(wanted)))? {
-                    Some(target) => target,
-                    None => find_in_history(session, &mut remote, name, id)?,
+            Some(listed) => {
+                // An account that is limited to another subcluster can give its own change the ID of one here.
+                if let Ok(name) = name()
+                    && proposals::split_name(id).0.is_none()
+                    && !listed.subclusters.iter().any(|other| *other == name || other == GLOBAL)
+                    && find_committed(session, &mut remote, name, id).is_ok()
+                {
+                    return Err(changes::ambiguous(id));
                 }
+                match listed.revisions.first() {
+                    Some(span) => UndoTarget {
+                        subcluster: span.subcluster.clone(),
+                        undo: ChangeSelector::Revision(span.last),
+                    },
+                    None => return cancel(session, &listed, submit, &mut submission.result),
+                }
+            }
+            None => {
+                let prefix = proposals::split_name(id).0;
+                let name = prefix.map_or_else(name, |prefix| Ok(prefix.to_owned()))?;
+                find_committed(session, &mut remote, name, id)?
             }
         },
     };
     submit_undo(Submitter::new(session, submit, remote, None, submission), &target)
+}
+
+fn undo_path(subcluster: &str) -> String {
+    format!("/subclusters/{}/undo", percent_encode(subcluster))
+}
+
+/// The change of the subcluster `name` or of `global` that has waited under this ID, or has such a commit.
+fn find_committed(
+    session: &Session,
+    remote: &mut Remote,
+    name: String,
+    id: &str,
+) -> Result<UndoTarget, Error> {
+    let wanted = percent_encode(proposals::split_name(id).1);
+    match remote.get(&format!("{}?id={wanted}", undo_path(&name)))? {
+        Some(target) => Ok(target),
+        None => find_in_history(session, remote, name, id),
+    }
 }
 
 fn find_in_history(
