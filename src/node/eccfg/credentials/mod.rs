@@ -146,7 +146,7 @@ fn print_aftermath(output: Output, impact: &RevocationImpact, options: Revocatio
     if !impact.exposed_nodes.is_empty() {
         output.info(
             "If the credential was stolen, first run `eccfg nodes revoke NODE` for the nodes that \
-             got its commits. Then undo those, rebuild the nodes, and replace the secrets, as \
+             got its commits and still have a key. Then undo the commits, rebuild the nodes, and replace the secrets, as \
              /usr/share/doc/ecconfigd/security.md describes.",
         );
     } else if !impact.secrets.is_empty() {
