@@ -114,7 +114,10 @@ fn lost_domain_is_reverted_although_the_default_source_may_relay() {
     let _peer = HealthyPeer::of(&site.server);
     assert!(site.update("250 551", &[]).0);
     let (is_kept, printed) = site.update("250 551 LOST", &[]);
-    assert!(!is_kept && printed.contains("in@example.com was not accepted: 454"), "{printed}");
+    assert!(
+        !is_kept && printed.contains("in@example.com was not accepted from outside: 454"),
+        "{printed}"
+    );
 }
 
 #[test]

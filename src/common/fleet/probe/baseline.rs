@@ -80,7 +80,7 @@ impl ProbeBaseline {
     /// Whether this result counts against a change: its check is part of the baseline, and it is not the permanent
     /// rejection with which any port but that for inbound mail may demand a login.
     pub fn covers(&self, result: &CheckResult) -> bool {
-        if matches!(result.check, ProbeCheck::Accept(_))
+        if matches!(result.check, ProbeCheck::Accept(_) | ProbeCheck::Outside(_))
             && result.cause().is_some_and(|reply| reply.starts_with('5'))
             && inbound_port(&self.targets, &result.check) != Some(result.endpoint.port())
         {

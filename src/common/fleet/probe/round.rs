@@ -72,19 +72,20 @@ impl CheckResult {
         matches!(self.outcome, CheckOutcome::Failed(_))
     }
 
-    /// Whether a recipient that must be accepted would be refused for any outside client: as relaying, by a final rule,
-    /// with an error of the mail system (RFC 3463), or by silence. Greylisting and DNS rules concern only the probe's
-    /// address.
-    pub fn is_refused_for_outsiders(&self) -> bool {
-        let ProbeCheck::Accept(to) = &self.check else { return false };
+    /// What this result of a session from an untrusted address shows about the recipient `to`. It fails if any outside
+    /// client would be refused: as relaying, by a final rule, with an error of the mail system (RFC 3463), or by silence.
+    /// Greylisting and DNS rules concern only the probe's address. `None` on a submission port.
+    pub fn for_outsiders(&self, to: &str) -> Option<Self> {
         let reply = self.cause().unwrap_or_default().replace(to, "");
-        let is_submission = matches!(self.endpoint.port(), 465 | 587);
         // Compares text: Postfix has the same status code for a final `reject` and for a blocklist.
-        !is_submission
-            && (is_about_relaying(&reply)
-                || reply.contains("Access denied")
-                || reply.contains(" 4.3.")
-                || self.has_timed_out())
+        let is_refused = is_about_relaying(&reply)
+            || reply.contains("Access denied")
+            || reply.contains(" 4.3.")
+            || self.has_timed_out();
+        let outcome = if is_refused { self.outcome.clone() } else { CheckOutcome::Passed };
+        let check = ProbeCheck::Outside(to.to_owned());
+        let is_submission = matches!(self.endpoint.port(), 465 | 587);
+        (!is_submission).then_some(Self { endpoint: self.endpoint, check, outcome })
     }
 
     /// Whether no reply has arrived in time.
@@ -112,6 +113,7 @@ impl fmt::Display for CheckResult {
             ProbeCheck::Certificate => write!(f, "invalid certificate"),
             ProbeCheck::Auth => write!(f, "AUTH failed"),
             ProbeCheck::Accept(to) => write!(f, "recipient {to} was not accepted"),
+            ProbeCheck::Outside(to) => write!(f, "recipient {to} was not accepted from outside"),
             ProbeCheck::Reject(to) if self.has_failed() => {
                 write!(f, "recipient {to} was accepted, but must be rejected")
             }
@@ -178,7 +180,7 @@ impl ProbeRound {
             self.results.iter().any(|result| result.check == *check && result.cause().is_none())
         };
         self.results.iter().filter(move |result| match result.check {
-            ProbeCheck::Accept(_) => !has_passed_somewhere(&result.check),
+            ProbeCheck::Accept(_) | ProbeCheck::Outside(_) => !has_passed_somewhere(&result.check),
             ProbeCheck::Relay => false,
             _ => result.cause().is_some(),
         })
@@ -269,7 +271,9 @@ mod tests {
                 check: ProbeCheck::Accept("relay@b".into()),
                 outcome: CheckOutcome::Failed(reply.into()),
             };
-            assert_eq!(result.is_refused_for_outsiders(), expected, "{port} {reply}");
+            let is_refused =
+                result.for_outsiders("relay@b").is_some_and(|outside| outside.has_failed());
+            assert_eq!(is_refused, expected, "{port} {reply}");
         }
     }
 }

@@ -46,6 +46,9 @@ pub enum ProbeCheck {
     Auth,
     /// This recipient is accepted.
     Accept(String),
+    /// This recipient is not refused for outside clients. It is a check of its own, so that a site that refuses those
+    /// still has [`Self::Accept`].
+    Outside(String),
     /// This recipient is not accepted.
     Reject(String),
     /// At least one of the node's addresses cannot send mail to an outside domain. Most sites trust some of them, and

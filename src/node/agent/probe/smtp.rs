@@ -74,17 +74,16 @@ fn run(target: &ProbeTarget, timeout: Duration, redactor: &Redactor) -> ProbeRou
     session
         .checks
         .retain(|check| matches!(check, ProbeCheck::Accept(_)) && target.source.is_none());
+    // An outside client meets more rules than a trusted one, and a new rule may be slow without being broken.
+    let timeout = if session.checks.is_empty() { timeout } else { timeout.max(MAX_REPLY_TIMEOUT) };
     session.checks.push(ProbeCheck::Relay);
     let mut best: Option<CheckResult> = None;
     for source in relay_sources(target) {
         session.source = Some(source);
-        let mut attempt = run_outside_session(&session, timeout, redactor);
+        let mut attempt = run_session(&session, timeout, redactor);
         let mut results = std::mem::take(&mut attempt.results);
         let result = results.pop_if(|result| result.check == ProbeCheck::Relay);
-        for denied in results.into_iter().filter(CheckResult::is_refused_for_outsiders) {
-            round.results.retain(|earlier| earlier.check != denied.check);
-            round.results.push(denied);
-        }
+        note_outside_results(&mut round, &session.checks, &results);
         round.merge(attempt);
         // The source without a reply may be the one that is not trusted, so the others prove nothing.
         let Some(result) = result else { return round };
@@ -99,30 +98,20 @@ fn run(target: &ProbeTarget, timeout: Duration, redactor: &Redactor) -> ProbeRou
     round
 }
 
-/// Runs a session from an address that may not be trusted, so that each recipient that it refuses has a result.
-fn run_outside_session(target: &ProbeTarget, timeout: Duration, redactor: &Redactor) -> ProbeRound {
-    let mut round = run_session(target, timeout, redactor);
-    // An outside client meets more rules than a trusted one, and a new rule may be slow without being broken.
-    let is_silent =
-        |result: &CheckResult| result.has_timed_out() && result.is_refused_for_outsiders();
-    if timeout < MAX_REPLY_TIMEOUT && round.results.iter().any(is_silent) {
-        let rejections = round.rejections;
-        round = run_session(target, MAX_REPLY_TIMEOUT, redactor);
-        round.rejections += rejections;
+/// Adds to `round` what the `results` of a session from an untrusted address show. A failure from any address stays.
+fn note_outside_results(round: &mut ProbeRound, checks: &[ProbeCheck], results: &[CheckResult]) {
+    for check in checks {
+        let ProbeCheck::Accept(to) = check else { continue };
+        // A refused greeting or EHLO stands in for the replies to the recipients.
+        let refused_greeting = results.first().filter(|greeting| greeting.has_failed());
+        let result = results.iter().find(|result| result.check == *check).or(refused_greeting);
+        let Some(outside) = result.and_then(|result| result.for_outsiders(to)) else { continue };
+        match round.results.iter_mut().find(|earlier| earlier.check == outside.check) {
+            Some(earlier) if earlier.has_failed() => {}
+            Some(earlier) => *earlier = outside,
+            None => round.results.push(outside),
+        }
     }
-
-    // A refused greeting or EHLO stands in for the replies to the recipients. A late one may only mean that the probe's
-    // address has no name in the DNS.
-    if let [greeting] = &round.results[..]
-        && greeting.has_failed()
-        && !greeting.has_timed_out()
-    {
-        let accepted = target.checks.iter().filter(|check| matches!(check, ProbeCheck::Accept(_)));
-        round.results = accepted
-            .map(|check| CheckResult { check: check.clone(), ..greeting.clone() })
-            .collect();
-    }
-    round
 }
 
 /// The node's IPv4 addresses that may not be trusted. By default, Postfix trusts those of the interfaces but not
@@ -571,6 +560,7 @@ mod tests {
     use std::net::TcpListener;
 
     use ecconfigd_api::ProbeRules;
+    use ecconfigd_fleet::probe::ProbeBaseline;
 
     use super::*;
 
@@ -785,14 +775,20 @@ mod tests {
                     thread::spawn(move || serve(stream, peer));
                 }
             });
-            problems(&run_round(&targets, timeout, &Redactor::default())).concat()
+            let round = run_round(&targets, timeout, &Redactor::default());
+            let baseline = ProbeBaseline::new(&rules, targets, &round);
+            assert!(
+                baseline.targets[0].checks.contains(&ProbeCheck::Accept(rules.accept[0].clone()))
+            );
+            problems(&round).concat()
         };
         let before_rcpt = "220\r\n250\r\n250\r\n";
         assert_eq!(problems_with(before_rcpt, "250\r\n"), "");
         assert!(
-            problems_with(before_rcpt, "451 4.3.5 late\r\n").ends_with("accepted: 451 4.3.5 late")
+            problems_with(before_rcpt, "451 4.3.5 late\r\n").ends_with("outside: 451 4.3.5 late")
         );
-        assert!(problems_with("451 4.3.5 early\r\n", "").ends_with("accepted: 451 4.3.5 early"));
+        assert!(problems_with("451 4.3.5 early\r\n", "").ends_with("outside: 451 4.3.5 early"));
+        assert!(problems_with("", "451 4.3.5 both\r\n").ends_with("outside: 451 4.3.5 both"));
         assert_eq!(problems_with("450 4.7.25 no host name\r\n", ""), "");
     }
 
