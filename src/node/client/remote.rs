@@ -72,7 +72,7 @@ impl Remote {
         ConnectOptions::default().connect(addresses, tls)
     }
 
-    /// The name that this connection has logged in with.
+    /// The name that this connection has logged in with. For an API token, it may be a placeholder.
     pub fn account(&self) -> Option<&str> {
         self.client.credentials.as_ref().map(|credentials| credentials.name.as_str())
     }

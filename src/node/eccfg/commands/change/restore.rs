@@ -113,7 +113,9 @@ fn restore_change(
     }
     expire_scan(working_copy);
     // Any administrator can push to a proposal, and could approve their part once another has committed it as their own.
-    if status.proposed_by.iter().any(|account| Some(account.as_str()) != remote.account()) {
+    let token = remote.tokens().own().ok();
+    let own = token.as_ref().map(|token| token.account.as_str()).or(remote.account());
+    if status.proposed_by.iter().any(|account| Some(account.as_str()) != own) {
         let authors = printable(status.proposed_by.join(", ").as_bytes()).to_string();
         session.output.warn(
             Message::new(format!(
