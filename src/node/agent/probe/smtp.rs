@@ -753,7 +753,7 @@ mod tests {
 
     #[test]
     fn recipient_fails_if_outside_clients_are_refused_early_or_late() {
-        let timeout = Duration::from_millis(300);
+        let timeout = Duration::from_secs(1);
         // Outside clients get `first` at once, and `rest` after the timeout.
         let problems_with = |first: &'static str, rest: &'static str| {
             let listener = TcpListener::bind("127.0.0.1:0").unwrap();
