@@ -349,7 +349,7 @@ impl ToMessage for io::Error {
     }
 }
 
-/// Like [`io::Error::other`], but keeps the notes and hints.
+/// Like `io::Error::other`, but keeps the notes and hints.
 pub fn io_error(error: impl ToMessage) -> io::Error {
     io::Error::other(error.to_message())
 }

@@ -59,7 +59,7 @@ pub struct NodeVerdict {
     /// The worst state that applies. `Offline` hides all others, because the report is out of date, except on a
     /// node that has stopped a rollout.
     pub state: NodeState,
-    /// See [`NodeStatus::running`].
+    /// See [`ecconfigd_api::NodeStatus::running`].
     pub is_running: bool,
     /// Whether the node has rejected its assigned release or cannot apply it, as opposed to an earlier one.
     pub has_update_failed: bool,

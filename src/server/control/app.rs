@@ -318,7 +318,7 @@ impl App {
         self.settings.borrow().clone()
     }
 
-    /// Authorizes an action with the most recently loaded settings. For a [`Caller`], use [`Caller::authorize`].
+    /// Authorizes an action with the most recently loaded settings. For a caller, use [`crate::Caller::authorize`].
     ///
     /// # Errors
     /// The policy's reason for the denial.

@@ -109,7 +109,7 @@ pub(crate) fn speaks_for(app: &App, caller: &Caller, subcluster: &str, node: &st
     }
 }
 
-/// Stores a report, unless the caller cannot [speak for](speaks_for) the node. `machine` is the sender's machine ID.
+/// Stores a report, unless the caller cannot speak for the node. `machine` is the sender's machine ID.
 ///
 /// # Errors
 /// [`Error::Forbidden`] if a node with a key reports for another node.
