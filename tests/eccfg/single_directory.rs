@@ -6,7 +6,7 @@ use std::os::unix::fs::MetadataExt;
 use crate::fixture::machine::{HealthyPeer, Machine};
 use crate::fixture::{Clone, Server, succeeds, text};
 use crate::tree_check::check_with;
-use crate::update_stages::WatchedProcess;
+use crate::update_stages::{WatchedProcess, steps_to_kill_at};
 
 const LIVE: &str = "ECCFG_CHECK_LIVE=yes";
 const CHANGED: [&str; 2] = ["site/mta/a.conf", "site/mta/inner/b.conf"];
@@ -105,7 +105,7 @@ fn pull_killed_at_any_step_leaves_one_revision_and_loses_no_edit() {
     let (server, clone, machine) = site("default");
     let peer = HealthyPeer::of(&server);
     for (verdict, code) in [("unchecked", 0), ("broken", 9)] {
-        for step in 1.. {
+        for step in steps_to_kill_at() {
             let old = content(&machine);
             let new = format!("{verdict} {step}");
             publish(&clone, &new);

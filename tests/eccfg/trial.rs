@@ -5,7 +5,7 @@ use std::fs;
 use crate::fixture::machine::{HealthyPeer, Machine};
 use crate::fixture::{Server, text};
 use crate::tree_check::check_with;
-use crate::update_stages::WatchedProcess;
+use crate::update_stages::{WatchedProcess, steps_to_kill_at};
 
 const LIVE: &str = "ECCFG_CHECK_LIVE=yes";
 
@@ -40,7 +40,7 @@ fn single_file_pull_killed_at_any_step_of_a_live_check_stays_consistent() {
     kill_at_each_step(&["default/a.conf"]);
 }
 
-/// Kills pulls of new revisions that change these files, each one step later than the last.
+/// Kills pulls of new revisions that change these files, each at a later step than the last.
 fn kill_at_each_step(paths: &[&str]) {
     let server = Server::start();
     let [default, global] = ["default", "global"].map(|name| server.git().clone_of(name));
@@ -58,7 +58,7 @@ fn kill_at_each_step(paths: &[&str]) {
     check_with(&machine, "", LIVE);
     let mut kills = 0;
     for verdict in ["fine", "broken"] {
-        for step in 1.. {
+        for step in steps_to_kill_at() {
             let old = content(&machine, paths);
             let new = format!("{verdict} {step}");
             publish(&new);

@@ -12,8 +12,8 @@ use nix::sys::signal::Signal::{SIGCONT, SIGSTOP};
 use nix::sys::signal::kill;
 use nix::unistd::Pid;
 
-use crate::fixture::TIMEOUT;
 use crate::fixture::machine::{ECCFG, Machine};
+use crate::fixture::{TIMEOUT, scaled};
 
 /// The file whose swap is detected in a single-file update.
 pub const ONE: &str = "one.conf";
@@ -63,6 +63,12 @@ pub fn without_timeout(machine: &Machine, arguments: &[&str]) -> Command {
     command.args(with_timeout.get_args().skip(2));
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     command
+}
+
+/// The steps at which to kill a pull, as arguments of [`WatchedProcess::wait_for_changes`]. A pull has dozens, and each
+/// takes a push and three pulls, so a quick run tries every fourth.
+pub fn steps_to_kill_at() -> impl Iterator<Item = usize> {
+    (1..).step_by(scaled(4, 1))
 }
 
 /// A running eccfg whose file changes are being watched.
