@@ -98,18 +98,29 @@ pub fn isolate_corrupt_files(
         }
         Err(error) => return Err(error.into()),
     };
-    // First, or an intact pack would be moved aside with its index, although it may be the only copy.
-    let rebuilt = pack_indexes::rebuild_corrupt(name, &path);
-    // Even a rebuild that failed may have replaced some of the indexes.
-    let is_unchanged = corrupt.is_empty() && rebuilt.as_ref().is_ok_and(Vec::is_empty);
+    let isolated = isolate_in(name, &path, is_replaceable);
+    // All of libgit2's handles share an open pack by its path, so one old handle would hide its replacement from the
+    // new ones. Even an attempt that failed may have replaced some files.
+    let is_unchanged = corrupt.is_empty() && isolated.as_ref().is_ok_and(Vec::is_empty);
     if !is_unchanged && let Some(known) = store.last_opened(name) {
         known.invalidate_handles();
     }
-    corrupt.extend(rebuilt?);
-    let mut found = corruption::files(&path)?;
-    found.extend(corruption::objects(&path)?.into_iter().filter(|file| is_replaceable(file)));
-    corrupt.extend(corruption::move_all_aside(&path, &found)?);
-    corrupt.extend(create_missing_files(&path)?);
+    corrupt.extend(isolated?);
+    Ok(corrupt)
+}
+
+/// Does the work of [`isolate_corrupt_files`] in a directory that exists.
+fn isolate_in(
+    name: &str,
+    path: &Path,
+    is_replaceable: impl Fn(&Path) -> bool,
+) -> Result<Vec<String>, Error> {
+    // First, or an intact pack would be moved aside with its index, although it may be the only copy.
+    let mut corrupt = pack_indexes::rebuild_corrupt(name, path)?;
+    let mut found = corruption::files(path)?;
+    found.extend(corruption::objects(path)?.into_iter().filter(|file| is_replaceable(file)));
+    corrupt.extend(corruption::move_all_aside(path, &found)?);
+    corrupt.extend(create_missing_files(path)?);
     Ok(corrupt)
 }
 

@@ -117,6 +117,29 @@ mod tests {
     }
 
     #[test]
+    fn copy_of_a_corrupt_pack_is_read_although_a_handle_had_the_corrupt_one_open() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("west");
+        let pack = create_pack(&path);
+        let index = pack.with_extension("idx");
+        let copies = [&pack, &index].map(|file| (file, fs::read(file).unwrap()));
+        let mut content = fs::read(&pack).unwrap();
+        content[16] ^= 1;
+        fs::write(&pack, content).unwrap();
+        let blob = git2::Oid::hash_object(git2::ObjectType::Blob, b"content").unwrap();
+        fs::remove_dir_all(path.join("objects").join(&blob.to_string()[..2])).unwrap();
+        let store = Store::open(dir.path().to_owned()).unwrap();
+        let west = store.get("west").unwrap();
+        assert!(west.read(|repository| Ok(repository.find_blob(blob).is_err())).unwrap());
+
+        isolate_corrupt_files(&store, "west", |_| true).unwrap();
+        for (file, content) in copies {
+            fs::write(file, content).unwrap();
+        }
+        git2::Repository::open_bare(&path).unwrap().find_blob(blob).unwrap();
+    }
+
+    #[test]
     fn full_disk_delays_only_a_rebuild_that_can_succeed() {
         let dir = tempfile::tempdir().unwrap();
         let pack = create_pack(dir.path());
