@@ -41,10 +41,6 @@ class Metrics(TestCase):
         incident.set_up(leader)
         leader.commit("default", {"a.conf": "Listener {"}, code=1)
         leader.configure('metrics { allow = ( "127.0.0.0/8" ) }')
-        # A node's state covers `global` too, so the simulated nodes have to follow the new settings.
-        stable = leader.get("/subclusters/default/rollout")["stable"]["own"]["commit"]
-        for number in range(3, 13):
-            leader.report(f"mta{number}", stable)
         query = self.prometheus(servers)
         until("all members are scraped", lambda: query("up") == [1, 1, 1])
         served = set(re.findall(r"^\w+", leader.request("/metrics").text, re.M))

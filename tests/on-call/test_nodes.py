@@ -52,17 +52,14 @@ class Nodes(TestCase):
         self.assertIn("Node mta20 is no longer listed", browser.press("Remove node").text)
         self.assertNotIn("mta20", str([self.server.get("/node-keys"), self.server.get("/nodes")]))
 
-    def test_stale_forms_change_nothing_and_lead_back(self):
+    def test_stale_form_changes_nothing_and_leads_back(self):
         server = Server(self.addCleanup)
         server.report("mta1", server.commit("default", {"a": "a"}))
-        hold, remove = (hidden_fields(server, f"/console/{page}?name=mta1") for page in ("node", "remove-node"))
-        server.commit("default", {"a": "b"})
+        remove = hidden_fields(server, "/console/remove-node?name=mta1")
         server.eccfg(server.root / "mta1", "bootstrap", "--node-name", "mta1", *server.trust())
         referrer = f"https://{server.address}/console/node?name=mta1"
-        page = server.request("/console/node", form=hold | {"do": "hold"}, Referer=referrer)
-        self.assertRegex(page.text, '(?s)assigned another release.*href="/console/node.name=mta1"[^>]*>Go back')
-        self.assertIn("key has changed", server.request("/console/remove-node", form=remove).text)
-        self.assertEqual({it["held"] for it in server.get("/nodes")}, {False})
+        page = server.request("/console/remove-node", form=remove, Referer=referrer)
+        self.assertRegex(page.text, '(?s)key has changed.*href="/console/node.name=mta1"[^>]*>Go back')
         self.assertEqual(len(server.get("/node-keys")), 1)
 
     def test_reader_cannot_hold_or_remove(self):

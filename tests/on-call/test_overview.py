@@ -69,6 +69,9 @@ class Overview(TestCase):
     def test_rollout_of_global_is_one_incident_for_all_subclusters(self):
         server, node = self.server, self.server.root / "mta1"
         send_all(server, [("PUT", "/subclusters/eu", None)])
+        # Nodes do not load the untouched samples.
+        for subcluster in ("default", "eu"):
+            server.commit(subcluster, {incident.FILE: incident.GOOD})
         server.configure('rollout { waves = ( "100%" ) bake = 600 }')
         environment = {"PATH": os.environ["PATH"], "ECCFG_RELOAD": "true", "ECCFG_HEALTH": "true"}
         for name, subcluster in [("mta1", "default"), ("mta2", "eu")]:
@@ -78,8 +81,11 @@ class Overview(TestCase):
             server.commit("global", {"a.txt": text})
         html = until("both waves start", lambda: "2 behind" in (html := server.request("/").text) and html)
         self.assertTrue("No problems found" in html and "All 2 nodes are healthy" in html)
-        for command, verdict in [("pause", "1 rollout is paused"), ("abort", "1 rollout has stopped")]:
-            server.eccfg(node, "rollout", command, "--subcluster", "global")
+        # A pause is given to each subcluster, but a stop ends the change's rollouts in all of them.
+        for command, subclusters, verdict in [("pause", ["default", "eu"], "1 rollout is paused"),
+                                              ("abort", ["default"], "1 rollout has stopped")]:
+            for subcluster in subclusters:
+                server.eccfg(node, "rollout", command, "--subcluster", subcluster)
             html = server.request("/").text
             self.assertIn(f"<h1>{verdict}</h1>", html)
             self.assertEqual(html.count("card toned"), 1)

@@ -35,7 +35,8 @@ def set_up(server):
     server.add_account("postmaster", "reader")
     server.add_account("netops", "administrator")
     server.commit("default", {MAIN: BASE}, "Limit the connections")
-    server.configure('approval "default" { required = 1 }')
+    # By default, an open relay is rejected before anybody can review it.
+    server.configure('approval "default" { required = 1 }\nvalidation { refuse_risks = ( lost-mail ) }')
 
 
 def propose(server, files, message="Raise the limit", options=()):
@@ -101,7 +102,7 @@ class Review(TestCase):
         page = schedule(self.server, {MAIN: RAISED})
         self.assertIn("You have approved", browser.open(page).press("Approve").text)
         self.assertRegex(browser.open("/console/changes").text, r"Scheduled\s+in 5 h")
-        self.assertIn("will not be deployed: ", browser.press("Cancel").press("Cancel change").text)
+        self.assertIn("will not be deployed: ", browser.press("Undo").press("Cancel change").text)
         self.assertIn("cancelled", self.server.get("/changes")["changes"][0]["proposal"]["schedule"])
         self.assertIn("Cancelled", browser.open("/console/changes").text)
         self.assertEqual(self.file(), BASE)

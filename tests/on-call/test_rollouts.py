@@ -51,13 +51,18 @@ class Rollouts(TestCase):
         self.assertIn("Waiting for mta1, mta2", browser.press("Promote").text)
         self.assertEqual(self.status()["completed"], 2)
         environment = {"PATH": os.environ["PATH"], "ECCFG_RELOAD": "true", "ECCFG_HEALTH": "true"}
-        self.server.eccfg(self.server.root / "mta1", "pull", "--auto", env=environment)
-        until("half of the nodes have confirmed the release", lambda: self.status()["state"] == "complete")
-        self.assertIn("promoted by admin", browser.open(PAGE).text)
+
+        def is_confirmed():
+            self.server.eccfg(self.server.root / "mta1", "pull", "--auto", env=environment)
+            return self.status()["state"] == "complete"
+
+        until("half of the nodes are healthy after the bake time", is_confirmed)
+        self.assertRegex(browser.open("/console/audit").text, r"admin\s.*promoted")
+        self.assertIn("All nodes were assigned the release together", browser.open(PAGE).text)
         self.assertEqual([self.status()["completed"], self.buttons(browser)], [4, []])
         self.assertIn("Nothing to promote", browser.open("/console/promote?s=default").text)
 
-        self.assertRegex(browser.open("/console/rollouts").text, "(?s)Promoted.*Superseded.*Aborted.*Stopped.*Complete")
+        self.assertRegex(browser.open("/console/rollouts").text, "(?s)Complete.*Replaced.*Aborted.*Stopped.*Complete")
         self.assertIn("A newer release replaced it", browser.press("default r3").text)
         self.assertIn("No rollout is recorded", browser.open(f"{PAGE}&started=1").text)
 
@@ -69,7 +74,7 @@ class Rollouts(TestCase):
         until("the freeze holds the change back", lambda: self.status()["state"] == "frozen")
         release = {part: it["commit"] for part, it in self.status()["release"].items()}
         for account, offered, denied in [("postmaster", [], ["pause", "resume", "promote", "abort", "retry"]),
-                                         ("netops", ["Pause", "Abort"], ["resume", "promote", "retry"])]:
+                                         ("netops", ["Abort"], ["resume", "promote", "retry"])]:
             browser = self.log_in(account).open(PAGE)
             self.assertIn("Waiting for the freeze to end", browser.text)
             self.assertEqual(self.buttons(browser), offered)
@@ -82,8 +87,8 @@ class Rollouts(TestCase):
                 self.assertEqual(response.status, 403, (account, command))
                 self.assertRegex(response.text, "administrators may|advance rollouts")
         self.assertEqual(self.status()["state"], "frozen")
-        self.assertIn("paused by netops", browser.press("Pause").text)
-        self.assertEqual(self.buttons(browser), ["Abort"])
+        self.assertIn("Aborted by netops", browser.press("Abort").text)
+        self.assertEqual([self.status()["state"], self.buttons(browser)], ["stopped", ["Undo r2"]])
 
     def test_change_to_global_is_shown_in_each_subcluster(self):
         self.server.configure("rollout { freeze = yes }")
@@ -91,9 +96,9 @@ class Rollouts(TestCase):
         until("the change waits", lambda: self.status()["state"] == "frozen")
         browser = self.log_in().open("/console/rollout?s=global").press("default r1")
         self.assertRegex(browser.text, "(?s)For everybody.*global r2 → r3")
-        browser.open("/console/rollout?s=global").press("Promote").press("Promote")
+        browser.press("Promote").press("Promote")
         until("the rollout is complete", lambda: self.status()["state"] == "complete")
-        self.assertRegex(browser.open(PAGE).text, "(?s)For everybody.*Promoted.*global r2 → r3")
+        self.assertRegex(browser.open(PAGE).text, "(?s)For everybody.*Complete.*global r2 → r3")
         self.assertNotIn("default r0", browser.text)
 
     def test_page_shows_when_the_maintenance_window_opens(self):
