@@ -88,12 +88,17 @@ struct ProbeRejections {
 }
 
 impl ProbeRejections {
+    /// Subtracts them from these spans in turn.
+    ///
     /// A round that overlaps with a reading may be counted in the next interval, so that much is carried over. Any
     /// more would pile up, and hide real rejections, if the mail server does not count the probe after all.
-    fn subtract_from(&mut self, rejected: &mut u64) {
-        let own = self.pending.min(*rejected);
-        *rejected -= own;
-        self.pending = (self.pending - own).min(self.last_round);
+    fn subtract_from<'a>(&mut self, spans: impl IntoIterator<Item = &'a mut Span>) {
+        for rejected in spans.into_iter().filter_map(|span| span.counts.rejected.as_mut()) {
+            let own = self.pending.min(*rejected);
+            *rejected -= own;
+            self.pending -= own;
+        }
+        self.pending = self.pending.min(self.last_round);
     }
 }
 
@@ -140,11 +145,11 @@ impl TrafficHistory {
                 Some(_) if !self.is_open || length > MAX_GAP => self.probe.pending = 0,
                 // Reports have whole seconds. The next interval includes these messages.
                 Some(_) if length < SECOND => return,
-                Some(mut counts) => {
-                    if let Some(rejected) = &mut counts.rejected {
-                        self.probe.subtract_from(rejected);
-                    }
+                Some(counts) => {
                     self.spans.push(Span { start: *start, end: now, counts, queue: reading.queue });
+                    // If the previous reading was slow, it has counted rounds that began after it.
+                    let last_two = self.spans.iter_mut().rev().take(2);
+                    self.probe.subtract_from(last_two.filter(|span| span.end >= *start));
                     self.shrink(now);
                     self.replies.extend(reading.replies.clone());
                 }
@@ -165,8 +170,8 @@ impl TrafficHistory {
                 .spans
                 .last_mut()
                 .filter(|span| span.end >= start && Some(span.end) > self.reloaded.max(loaded));
-            if let Some(rejected) = overlapping.and_then(|span| span.counts.rejected.as_mut()) {
-                self.probe.subtract_from(rejected);
+            if let Some(span) = overlapping {
+                self.probe.subtract_from([span]);
             }
         }
     }

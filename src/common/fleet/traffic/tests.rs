@@ -138,6 +138,21 @@ fn reading_during_a_round_of_the_probe_is_corrected_afterwards() {
 }
 
 #[test]
+fn slow_reading_that_has_counted_later_rounds_is_corrected_by_the_next() {
+    let mut history = TrafficHistory::default();
+    record(&mut history, 0, "rejected 0");
+    record(&mut history, 10, "rejected 18");
+    history.exclude_probe(12 * SECOND, 10);
+    history.exclude_probe(12 * SECOND, 10);
+    record(&mut history, 20, "rejected 23");
+    let intervals = history.series(100 * SECOND).intervals;
+    assert_eq!(
+        Vec::from_iter(intervals.iter().filter_map(|interval| interval.counts.rejected)),
+        [3, 0]
+    );
+}
+
+#[test]
 fn latest_reply_is_reported_until_the_next_reload() {
     let replies = |history: &TrafficHistory| {
         Vec::from_iter(history.series(100 * SECOND).replies.into_values())
