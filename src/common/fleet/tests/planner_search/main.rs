@@ -124,7 +124,7 @@ fn canary_that_does_not_read_every_file() {
 }
 
 /// These take minutes, even with optimization.
-mod large {
+mod large_scopes {
     use super::*;
 
     #[test]
