@@ -63,7 +63,7 @@ class Rollouts(TestCase):
         self.assertIn("Nothing to promote", browser.open("/console/promote?s=default").text)
 
         self.assertRegex(browser.open("/console/rollouts").text, "(?s)Complete.*Replaced.*Aborted.*Stopped.*Complete")
-        self.assertIn("A newer release replaced it", browser.press("default r3").text)
+        self.assertIn("A newer release or a promotion replaced it", browser.press("default r3").text)
         self.assertIn("No rollout is recorded", browser.open(f"{PAGE}&started=1").text)
 
     def test_commands_are_offered_and_allowed_as_in_the_api(self):
