@@ -79,26 +79,29 @@ pub struct TrafficHistory {
     replies: BTreeMap<GateMetric, String>,
 }
 
-/// The rejections that the SMTP probe has caused.
+/// The rejections that the SMTP probe has caused, and that have not been subtracted from an interval yet.
+///
+/// Rounds that end during a reading may be counted only by the next, so they are kept for two readings. Any longer,
+/// and they would pile up and hide real rejections if the mail server does not count the probe after all.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct ProbeRejections {
-    /// Those that have not been subtracted from an interval yet.
-    pending: u64,
-    last_round: u64,
+    before_last_reading: u64,
+    since_last_reading: u64,
 }
 
 impl ProbeRejections {
-    /// Subtracts them from these spans in turn.
-    ///
-    /// A round that overlaps with a reading may be counted in the next interval, so that much is carried over. Any
-    /// more would pile up, and hide real rejections, if the mail server does not count the probe after all.
-    fn subtract_from<'a>(&mut self, spans: impl IntoIterator<Item = &'a mut Span>) {
-        for rejected in spans.into_iter().filter_map(|span| span.counts.rejected.as_mut()) {
-            let own = self.pending.min(*rejected);
+    /// Subtracts as many as `counts` has, the older ones first.
+    fn subtract_from(&mut self, counts: &mut TrafficCounts) {
+        let Some(rejected) = &mut counts.rejected else { return };
+        for pending in [&mut self.before_last_reading, &mut self.since_last_reading] {
+            let own = (*pending).min(*rejected);
             *rejected -= own;
-            self.pending -= own;
+            *pending -= own;
         }
-        self.pending = self.pending.min(self.last_round);
+    }
+
+    fn end_reading(&mut self) {
+        *self = Self { before_last_reading: self.since_last_reading, since_last_reading: 0 };
     }
 }
 
@@ -139,22 +142,28 @@ impl TrafficHistory {
                 // The counters have started over.
                 None => {
                     self.reset = Some(now);
-                    self.probe.pending = 0;
+                    self.probe = ProbeRejections::default();
                 }
                 // These messages are discarded, and the probe's rejections among them need not be subtracted any more.
-                Some(_) if !self.is_open || length > MAX_GAP => self.probe.pending = 0,
+                Some(mut counts) if !self.is_open || length > MAX_GAP => {
+                    self.probe.subtract_from(&mut counts);
+                }
                 // Reports have whole seconds. The next interval includes these messages.
                 Some(_) if length < SECOND => return,
-                Some(counts) => {
-                    self.spans.push(Span { start: *start, end: now, counts, queue: reading.queue });
+                Some(mut counts) => {
+                    self.probe.subtract_from(&mut counts);
                     // If the previous reading was slow, it has counted rounds that began after it.
-                    let last_two = self.spans.iter_mut().rev().take(2);
-                    self.probe.subtract_from(last_two.filter(|span| span.end >= *start));
+                    if let Some(previous) = self.spans.last_mut().filter(|span| span.end == *start)
+                    {
+                        self.probe.subtract_from(&mut previous.counts);
+                    }
+                    self.spans.push(Span { start: *start, end: now, counts, queue: reading.queue });
                     self.shrink(now);
                     self.replies.extend(reading.replies.clone());
                 }
             }
         }
+        self.probe.end_reading();
         self.last = Some((now, reading));
         self.is_open = true;
     }
@@ -163,15 +172,15 @@ impl TrafficHistory {
     /// against the release. A reading since `start` has already counted some of them.
     pub fn exclude_probe(&mut self, start: u64, rejections: u64) {
         if self.last.is_some() {
-            let pending = self.probe.pending.saturating_add(rejections);
-            self.probe = ProbeRejections { pending, last_round: rejections };
+            let pending = &mut self.probe.since_last_reading;
+            *pending = pending.saturating_add(rejections);
             let loaded = self.loaded();
             let overlapping = self
                 .spans
                 .last_mut()
                 .filter(|span| span.end >= start && Some(span.end) > self.reloaded.max(loaded));
             if let Some(span) = overlapping {
-                self.probe.subtract_from([span]);
+                self.probe.subtract_from(&mut span.counts);
             }
         }
     }

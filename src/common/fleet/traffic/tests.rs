@@ -119,7 +119,7 @@ fn rejections_of_the_probe_are_subtracted() {
     assert_eq!(summary(&[(5, 10), (10, 33), (0, 37)]), [3, 4]);
     assert_eq!(rejected("rejected", &[(5, 10), (10, 33), (0, 37)]), [3, 4]);
     assert_eq!(summary(&[(0, 0), (10, 18), (10, 40)]), [0, 0], "a round overlaps with a reading");
-    assert_eq!(summary(&[(0, 0), (10, 0), (10, 0), (0, 50)]), [0, 0, 48], "they are not counted");
+    assert_eq!(summary(&[(0, 0), (10, 0), (10, 0), (0, 50)]), [0, 0, 30], "they are not counted");
     assert_eq!(summary(&[(0, 90), (10, 0), (0, 5)]), [5], "a reset");
 }
 
@@ -150,6 +150,31 @@ fn slow_reading_that_has_counted_later_rounds_is_corrected_by_the_next() {
         Vec::from_iter(intervals.iter().filter_map(|interval| interval.counts.rejected)),
         [3, 0]
     );
+}
+
+#[test]
+fn rounds_that_end_together_are_all_subtracted() {
+    // They end while a reading is in progress or just after it, and only the next one counts them.
+    for (is_first, are_during_reading) in [(false, false), (false, true), (true, true)] {
+        let mut history = TrafficHistory::default();
+        record(&mut history, 0, "rejected 0");
+        if is_first {
+            load(&mut history, 5, 1, 0);
+        }
+        let rounds = |history: &mut TrafficHistory| {
+            (0..3).for_each(|_| history.exclude_probe(10 * SECOND, 11));
+        };
+        if are_during_reading {
+            rounds(&mut history);
+        }
+        record(&mut history, 10, "rejected 0");
+        if !are_during_reading {
+            rounds(&mut history);
+        }
+        record(&mut history, 20, "rejected 35");
+        let last = history.series(100 * SECOND).intervals.pop().unwrap();
+        assert_eq!(last.counts.rejected, Some(2), "{is_first} {are_during_reading}");
+    }
 }
 
 #[test]
