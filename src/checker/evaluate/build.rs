@@ -13,7 +13,6 @@
 //!
 //! Except for a rank, a `u32` named after one of these, or after a file, stanza or include, indexes their list.
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 use std::rc::Rc;
@@ -24,7 +23,7 @@ use super::search::{Inventory, Linker, SearchPath};
 use super::source::{ItemKind, LOCAL_CHANGES_FILE, Source, narrow, option_key};
 use super::tree::{
     Entry, GapData, IncludeData, Instance, InstanceStep, OptionData, ROOT, Read, StanzaData,
-    StatementRun, Tree, UNREAD, Walk, tree_key,
+    StatementRun, Tree, UNREAD, Walk, push, tree_key,
 };
 use super::{GapCause, NO_MAIN_FILE, NodeSet, Nodes, StatementScope};
 use crate::options::{OptionScope, OptionSpec, specs};
@@ -669,47 +668,9 @@ impl<'l, 'i> Builder<'l, 'i> {
         for instance in &tree.instances {
             tree.readers[instance.file as usize] |= &instance.readers;
         }
-        sort_by_first_reading(&mut tree);
-        assign_stanza_nodes(&mut tree, nodes.all());
+        tree.sort_by_first_reading();
+        tree.assign_stanza_nodes(nodes.all());
         tree
-    }
-}
-
-/// Sorts settings, options and stanzas by when any node first reads them. They were added in another order, because a
-/// file is expanded as a whole before the files that it includes.
-fn sort_by_first_reading(tree: &mut Tree) {
-    let order = |entry: &Entry| (tree.segments[entry.segment as usize].order, entry.item);
-    for option in &mut tree.options {
-        option.settings.sort_by_key(order);
-    }
-    for stanza in &mut tree.stanzas {
-        stanza.openings.sort_by_key(order);
-    }
-
-    let first_openings: Vec<_> =
-        tree.stanzas.iter().map(|stanza| stanza.openings.first().map(order)).collect();
-    let first_setting = |&option: &u32| tree.options[option as usize].settings.first().map(order);
-    for stanza in &mut tree.stanzas {
-        stanza.children.sort_by_key(|&child| first_openings[child as usize]);
-        stanza.options.sort_by_key(first_setting);
-    }
-}
-
-/// Gives each stanza the nodes that read any of its openings. Most stanzas have equal sets, which are stored once.
-fn assign_stanza_nodes(tree: &mut Tree, all: &NodeSet) {
-    let mut known = HashMap::new();
-    for stanza in &mut tree.stanzas {
-        let mut readers = stanza.openings.iter().map(|opening| {
-            let instance = tree.segments[opening.segment as usize].instance;
-            &tree.instances[instance as usize].readers
-        });
-        // Only the top level has no opening.
-        let mut set = Cow::Borrowed(readers.next().unwrap_or(all));
-        for further in readers {
-            *set.to_mut() |= further;
-        }
-        stanza.nodes =
-            *known.entry(set).or_insert_with_key(|set| push(&mut tree.sets, NodeSet::clone(set)));
     }
 }
 
@@ -718,10 +679,4 @@ fn gap_path(path: &str) -> String {
     let path = &path[..path.floor_char_boundary(MAX_MASKED_PATH)];
     let path = if path.contains("://") { mask(path) } else { path.into() };
     path[..path.floor_char_boundary(MAX_GAP_PATH)].to_owned()
-}
-
-/// Appends a value and returns its index.
-fn push<T>(values: &mut Vec<T>, value: T) -> u32 {
-    values.push(value);
-    narrow(values.len() - 1)
 }

@@ -3,11 +3,13 @@
 //! A *segment* is a run of statements between includes. A *walk* reads the files as one group of nodes does, and gives
 //! each segment a rising *rank*. Of several settings of an option, the one with the highest rank takes effect.
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
 use std::ops::Range;
 
 use super::search::SearchPath;
+use super::source::narrow;
 use super::{GapCause, NodeSet, StatementScope};
 use crate::options::OptionSpec;
 
@@ -215,7 +217,53 @@ impl Walk {
 }
 
 impl Tree {
+    /// Sorts settings, options and stanzas by when any node first reads them. They were added in another order, because
+    /// a file is expanded as a whole before the files that it includes.
+    pub(super) fn sort_by_first_reading(&mut self) {
+        let order = |entry: &Entry| (self.segments[entry.segment as usize].order, entry.item);
+        for option in &mut self.options {
+            option.settings.sort_by_key(order);
+        }
+        for stanza in &mut self.stanzas {
+            stanza.openings.sort_by_key(order);
+        }
+
+        let first_openings: Vec<_> =
+            self.stanzas.iter().map(|stanza| stanza.openings.first().map(order)).collect();
+        let first_setting =
+            |&option: &u32| self.options[option as usize].settings.first().map(order);
+        for stanza in &mut self.stanzas {
+            stanza.children.sort_by_key(|&child| first_openings[child as usize]);
+            stanza.options.sort_by_key(first_setting);
+        }
+    }
+
+    /// Gives each stanza the nodes that read any of its openings. Most stanzas have equal sets, which are stored once.
+    pub(super) fn assign_stanza_nodes(&mut self, all: &NodeSet) {
+        let mut known = HashMap::new();
+        for stanza in &mut self.stanzas {
+            let mut readers = stanza.openings.iter().map(|opening| {
+                let instance = self.segments[opening.segment as usize].instance;
+                &self.instances[instance as usize].readers
+            });
+            // Only the top level has no opening.
+            let mut set = Cow::Borrowed(readers.next().unwrap_or(all));
+            for further in readers {
+                *set.to_mut() |= further;
+            }
+            stanza.nodes = *known
+                .entry(set)
+                .or_insert_with_key(|set| push(&mut self.sets, NodeSet::clone(set)));
+        }
+    }
+
     pub(super) fn instance_of(&self, entry: Entry) -> &Instance {
         &self.instances[self.segments[entry.segment as usize].instance as usize]
     }
+}
+
+/// Appends a value and returns its index.
+pub(super) fn push<T>(values: &mut Vec<T>, value: T) -> u32 {
+    values.push(value);
+    narrow(values.len() - 1)
 }
