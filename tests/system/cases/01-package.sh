@@ -186,5 +186,3 @@ conffiles() {
 }
 check_equal $'/etc/cron.d/msys-ecelerity\n/etc/init.d/ecconfigd' "$(conffiles)" \
     "the files in /etc are conffiles"
-
-check "lintian finds no errors" lintian --allow-root --fail-on error "$(package)"

@@ -4,7 +4,7 @@ install_dependencies() {
     local missing=() need
     for need in systemd-nspawn:systemd-container debootstrap:debootstrap \
         ip:iproute2 curl:curl git:git python3:python3 openssl:openssl rpm:rpm \
-        readelf:binutils setpriv:util-linux flock:util-linux svnadmin:subversion lintian:lintian \
+        readelf:binutils setpriv:util-linux flock:util-linux svnadmin:subversion \
         eu-strip:elfutils xz:xz-utils gpg:gpg gpg-agent:gpg-agent; do
         command -v "${need%:*}" >/dev/null || missing+=("${need#*:}")
     done
