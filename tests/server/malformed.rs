@@ -59,7 +59,7 @@ fn corrupt_packs() -> Vec<(&'static str, Vec<u8>, &'static str)> {
         ("trailing junk", [&bytes[..], b"x"].concat(), "junk at the end"),
         ("too few objects", good().claiming(4), "corrupt pack"),
         ("too many objects", good().claiming(2), "junk at the end"),
-        ("the most objects", good().claiming(250_000), "corrupt pack"),
+        ("the most objects", good().claiming(200_000), "corrupt pack"),
         ("billions of objects", good().claiming(u32::MAX), "too many objects"),
         ("corrupt zlib stream", changed(16, 0xff), "cannot inflate"),
         ("a match before the start", good().raw(BLOB, 3, &before_start).bytes(), "cannot inflate"),

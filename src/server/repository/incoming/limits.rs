@@ -25,8 +25,8 @@ impl PackLimits {
     /// The limits for administrators, and for packs that this server builds.
     pub const ADMINISTRATOR: Self = Self {
         packed: 2 << 30,
-        // Ten years of changes have about 100,000.
-        objects: 250_000,
+        // Ten years of changes have about 100,000. Eight such pushes at once must fit the memory budget.
+        objects: 200_000,
         object: MAX_OBJECT as u64,
         unpacked: 8 << 30,
         work: 1 << 40,
