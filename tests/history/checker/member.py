@@ -262,7 +262,8 @@ class Member:
     def git(self, register, *args):
         """Runs git in one of the server's repositories and returns the output."""
         repository = self.state / "repo" / register
-        result = subprocess.run(["git", "-C", repository, *args], capture_output=True, text=True)
+        # git's errors quote corrupt files, which need not be UTF-8.
+        result = subprocess.run(["git", "-C", repository, *args], capture_output=True, text=True, errors="replace")
         if result.returncode:
             raise RuntimeError(f"{self.name}: git {args[0]} of {register}: {result.stderr}")
         return result.stdout
