@@ -92,7 +92,9 @@ fn pitfall_10_item_counts_in_a_push_are_limited() {
     let message = "unpack too many refs in one request (limit 16384)";
     assert!(reply.text()[4..].starts_with(message), "{reply:?}");
     assert!(reply.text().contains("ng refs/heads/0 unpacker error"));
-    assert!(!receive_pack(&server, commands(1_025)).text().contains("too many"));
+    let report = receive_pack(&server, commands(1_025)).text();
+    assert_eq!(report.matches("ng refs/heads/").count(), 1_025);
+    assert!(!report.contains("too many"), "{report}");
     // git itself takes minutes to prepare this many.
     let new = (0..10_000).map(|n| format!("{zero} {head} refs/tags/{n}\0 report-status"));
     let reply = receive_pack(&server, [lines(new, "0000"), Pack::new().bytes()].concat());
