@@ -94,7 +94,7 @@ MUTATIONS = {
         search("waves"),
         "rollout/queue.rs",
         "!state.stops.is_empty() || is_paused",
-        "state.stop().is_some_and(|stop| stop.release == state.newest) || is_paused",
+        "pending.iter().all(|change| state.stops.iter().any(|stop| change.is_among(&stop.changes))) || is_paused",
         whole_system="only a person ends a stop",
     ),
     # So does a paused one.
