@@ -14,7 +14,7 @@ for name in "${selected[@]}"; do
     grep -qE "^(step|begin) $name " ".ci/${0##*/}" || { echo "error: $0 has no step named $name" >&2 && exit 64; }
 done
 # Seconds after which a step counts as hung.
-step_timeout=7200
+step_timeout=3600
 
 # The process groups and commands of the running steps, by name. The terminal's Ctrl-C does not reach them.
 declare -A groups=() commands=()
