@@ -8,7 +8,7 @@ use nix::sys::socket::{
     AddressFamily, SockFlag, SockType, SockaddrStorage, connect, setsockopt, socket,
 };
 
-use crate::fixture::{Clone, Options, Raw, Server, authorization, eventually, shortened};
+use crate::fixture::{Clone, Options, Raw, Server, authorization, eventually, scaled, shortened};
 use crate::memory::peak_while;
 
 const LARGE: usize = 40_000_000;
@@ -86,6 +86,8 @@ fn client_that_reads_nothing_is_disconnected() {
     let server = Server::with(Options { environment, ..Options::default() });
     server.git().clone_of("default").push_file("large", vec![0; MEDIUM]);
     let mut reader = request_large(&server, "admin");
+    // The real timeout is 60 s, which is exactly as long as the next line waits.
+    std::thread::sleep(Duration::from_secs(scaled(0, 10)));
     server.wait_for_log("connection from 127.0.0.1 closed: error writing");
     assert!(reader.rest().len() < MEDIUM);
 }
