@@ -26,18 +26,21 @@ fn cluster_survives_losing_its_leader_which_later_catches_up() {
 #[test]
 fn commit_does_not_wait_for_an_unresponsive_leader() {
     let machines = Machines::cluster(3);
+    let leader = &machines.all[machines.leader()];
     let follower = machines.follower();
     let clone = machines.git(follower).clone_of("default");
     clone.write("some.conf", "without the leader\n");
     clone.commit("without the leader");
-    let silent = machines.all[machines.leader()].running();
-    silent.signal(Signal::SIGSTOP);
+    // Listing the members opens and closes connections too, so only the later lines count.
+    let earlier = machines.all[follower].log().len();
+    leader.running().signal(Signal::SIGSTOP);
     let pushed = clone.git(&["push"]);
     let log = machines.all[follower].log();
-    silent.signal(Signal::SIGCONT);
+    leader.running().signal(Signal::SIGCONT);
     succeeds(pushed);
     // The commit must not have waited for the slow keep-alive timeout to close the connection.
-    assert!(!log.contains("was closed: "), "{log}");
+    let closed = format!("connection to {} was closed: ", leader.name);
+    assert!(!log[earlier..].contains(&closed), "{log}");
     machines.assert_same("default");
 }
 
