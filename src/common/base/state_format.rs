@@ -18,7 +18,9 @@ use crate::message::{Message, ToMessage};
 /// The oldest format that this version reads and writes.
 pub const OLDEST_FORMAT: u32 = 1;
 /// The newest format that this version reads and writes. Programs use [`newest_format`].
-pub const NEWEST_FORMAT: u32 = 1;
+pub const NEWEST_FORMAT: u32 = 2;
+/// The format from which the protections apply without settings. Older members would decide otherwise.
+pub const SAFE_DEFAULTS_FORMAT: u32 = 2;
 
 /// An environment variable for tests. If it is set, the program acts as a later version with one more format, so that
 /// a single build can go through an upgrade.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use ecconfigd_accounts::StoredAccount;
-use ecconfigd_base::state_format::OLDEST_FORMAT;
+use ecconfigd_base::state_format::{OLDEST_FORMAT, SAFE_DEFAULTS_FORMAT};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_git::refs;
 use serde::{Deserialize, Serialize};
@@ -196,6 +196,11 @@ impl State {
     pub fn format(&self) -> u32 {
         let Some(&format) = self.generations.get(FORMAT) else { return OLDEST_FORMAT };
         u32::try_from(format).unwrap_or(u32::MAX)
+    }
+
+    /// Whether every member applies the protections that need no settings, and can store what they record.
+    pub fn has_safe_defaults(&self) -> bool {
+        self.format() >= SAFE_DEFAULTS_FORMAT
     }
 
     /// Raises [`Self::format`], and never lowers it.

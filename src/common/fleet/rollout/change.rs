@@ -35,6 +35,9 @@ pub struct ChangeOptions {
     /// Whether the change retries the rollout in the subclusters that it reaches.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub retry: bool,
+    /// Whether its author has acknowledged a risk of blocked or lost mail, which the gates would take for a failure.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub expects_worse_mail: bool,
     /// The changes that this change undoes, each by the last commit of all of its parts that still existed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub reverts: Vec<Id>,

@@ -222,7 +222,8 @@ fn approvals_of(record: &WaitingChange) -> Vec<ApprovalRecord> {
 
 /// A change's options as reviewers see them, sorted. All but `reverts` are in the form of `git push -o`.
 pub fn option_list(options: &ChangeOptions) -> Vec<String> {
-    let ChangeOptions { now, retry, reverts, is_now_by_default: _ } = options;
+    let ChangeOptions { now, retry, reverts, is_now_by_default: _, expects_worse_mail: _ } =
+        options;
     let mut list = Vec::new();
     if *now {
         list.push(NOW.to_owned());

@@ -44,7 +44,11 @@ fn rewritten<T: Serialize + DeserializeOwned>(json: &str) -> String {
 }
 
 fn final_state() -> State {
-    let log = (1..).zip(entries(ENTRIES));
+    state_after(entries(ENTRIES))
+}
+
+fn state_after(entries: impl IntoIterator<Item = Proposal>) -> State {
+    let log = (1..).zip(entries);
     log.fold(State::default(), |mut state, (index, entry)| {
         let log_id = LogId::new(LeaderId { term: 1, node_id: 2 }, index);
         let payload = EntryPayload::Normal(entry.clone());
@@ -86,6 +90,16 @@ fn snapshot_round_trips() {
     let json = serde_json::to_string_pretty(&snapshot).unwrap() + "\n";
     assert_matches_sample("snapshot.json", &json);
     assert_eq!(serde_json::from_str::<SnapshotManifest>(&json).unwrap(), snapshot);
+}
+
+#[test]
+fn entries_of_format_1_still_give_its_snapshot() {
+    let is_in_format_1 = |entry: &Proposal| entry.request.command.required_format() == 1;
+    let state = state_after(entries(ENTRIES).into_iter().take_while(is_in_format_1));
+    let snapshot = SnapshotManifest { format: 1, state };
+    let stored = include_str!("snapshot-1.json");
+    assert_eq!(serde_json::to_string_pretty(&snapshot).unwrap() + "\n", stored);
+    assert_eq!(serde_json::from_str::<SnapshotManifest>(stored).unwrap(), snapshot);
 }
 
 #[test]
