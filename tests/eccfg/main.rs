@@ -15,6 +15,7 @@ mod confirmation;
 mod connecting;
 mod crash;
 mod damaged;
+mod default_plan;
 mod disk_full;
 mod drift;
 mod error_responses;

@@ -34,9 +34,9 @@ MUTATIONS = {
     "hold-pins-latest": Mutation(
         search("two_nodes_together"),
         "rollout/state.rs",
-        "if let Some(rollout) = self.rollout_of(node) {",
+        "if let Some(rollout) = self.rollout_of(node).filter(",
         "if assignment.is_held { assignment.is_held = false; assignment.release = self.newest; }"
-        "if let Some(rollout) = self.rollout_of(node) {",
+        "if let Some(rollout) = self.rollout_of(node).filter(",
     ),
     # A failure on a replaced candidate counts against the fix that has replaced it.
     "predecessor-counts": Mutation(
@@ -132,7 +132,35 @@ MUTATIONS = {
     "no-deadline": Mutation(
         "--lib deadlines_fail_a_node",
         "rollout/progress.rs",
-        "(Progress::Updating, _) => timers.updating.get(&node.bucket).copied(),",
+        "(Progress::Updating, _) => timers.updating.get(&(node.bucket, node.has_fetched)).copied(),",
+        "",
+    ),
+    # A node that was down before the change stops it.
+    "silence-is-evidence": Mutation(
+        search("default_plan"),
+        "rollout/progress.rs",
+        "&& node.has_fetched\n        && !state.is_held",
+        "&& !state.is_held",
+    ),
+    # A silent first node that returns loads the change beside the one that has taken its place.
+    "offers-stay-open": Mutation(
+        search("default_plan"),
+        "rollout/waves.rs",
+        "if !overtaken.is_empty() {",
+        "if false {",
+    ),
+    # A node on a timer loads a paused change.
+    "pause-holds-nobody": Mutation(
+        search("timers"),
+        "rollout/state.rs",
+        "!has_kept && report.fetched() != Some(rollout.candidate.id())",
+        "!has_kept && report.fetched() != Some(rollout.candidate.id()) && false",
+    ),
+    # Every manual pull gets the change at once.
+    "pull-skips-the-first-wave": Mutation(
+        search("default_plan"),
+        "rollout/first_node.rs",
+        "&& !is_place_taken(tally)",
         "",
     ),
     # A whole wave updates at the same moment.

@@ -85,7 +85,7 @@ class _Eccfg:
         self.bench = bench
         cluster = Cluster(bench, programs, 1)
         # Each change finds the previous one confirmed, as it would minutes later.
-        cluster.commit_global("ecconfigd.conf", "rollout { bake = 0 }\n")
+        cluster.commit_global("ecconfigd.conf", "rollout { waves = ( ) bake = 0 }\n")
         self.server = cluster.members[0]
         with ThreadPoolExecutor(max_workers=2) as pool:
             self.nodes = list(pool.map(lambda number: Node(bench.new_directory(), self.server, f"mta{number}"), range(count)))

@@ -55,6 +55,11 @@ impl Release {
         if subcluster == GLOBAL { self.global } else { self.own }
     }
 
+    /// Whether both revisions are at least those of `other`.
+    pub fn contains(&self, other: Self) -> bool {
+        self.own.revision >= other.own.revision && self.global.revision >= other.global.revision
+    }
+
     /// The release without its revision numbers.
     pub fn id(&self) -> ReleaseId {
         ReleaseId { own: self.own.commit, global: self.global.commit }
@@ -127,6 +132,15 @@ impl Assignment {
     }
 }
 
+/// What a manual pull on a mail server waits for, in a subcluster where one mail server goes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct PullWait {
+    /// The newest release, which is on its way to the node.
+    pub release: Release,
+    /// Whether this node goes first, so that the others wait for its verdict.
+    pub is_first: bool,
+}
+
 /// The revisions that have a stopped or undone change. Ranges may overlap.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
@@ -177,6 +191,10 @@ pub struct AssignedSettings {
 pub struct AgentReport {
     /// The last assignment that the node has acted on. `health` was determined after the node received it.
     pub handled: Option<HandledAssignment>,
+    /// Whether the node has fetched the release of `handled`, and nothing keeps it from trying that. In a wave, it
+    /// reports this before the trial. `None` from an older eccfg, which does not.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub has_fetched: Option<bool>,
     /// The release in the live directory. After a commit on the node, it is newer than `loaded`.
     pub checked_out: ReleaseId,
     /// The release that the node last installed, once the mail server has passed a trial with it. `None` during a
@@ -208,6 +226,12 @@ impl AgentReport {
         Self { has_mail_server: false, is_manager: self.has_mail_server, ..self }
     }
 
+    /// The assigned release, if the node has tried it or is about to.
+    pub fn fetched(&self) -> Option<ReleaseId> {
+        let handled = self.handled.filter(|handled| handled.obstacle != Some(Obstacle::Blocked))?;
+        (self.has_fetched != Some(false)).then_some(handled.release)
+    }
+
     /// Whether updates reload any program and check its health.
     pub fn reloads(&self) -> bool {
         self.has_mail_server || self.is_manager
@@ -217,6 +241,7 @@ impl AgentReport {
     pub fn running(release: ReleaseId) -> Self {
         Self {
             handled: None,
+            has_fetched: Some(true),
             checked_out: release,
             loaded: Some(release),
             health: NodeHealth::Healthy,

@@ -44,7 +44,7 @@ pub use accounts::{
 pub use accounts::{PasswordResetRequest, REVOKE_NODES, ReadableSecrets, RevocationImpact};
 pub use assignment::{
     AgentReport, AssignedSettings, Assignment, HandledAssignment, NodeHealth, NumberedCommit,
-    Obstacle, Release, ReleaseId, RevisionRange, UpdateMethod, WithdrawnRevisions,
+    Obstacle, PullWait, Release, ReleaseId, RevisionRange, UpdateMethod, WithdrawnRevisions,
 };
 pub use effective_diff::{
     AffectedNames, ComparedValue, DiffNote, EffectiveDiff, StanzaChange, ValueChange,

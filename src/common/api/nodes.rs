@@ -10,7 +10,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 
-use crate::{NodeFailure, NodeHealth, TrafficReport};
+use crate::{NodeFailure, NodeHealth, Release, TrafficReport, is_default};
 
 /// In place of a key's ID, matches whichever key a node has, to replace or revoke it.
 pub const ANY_KEY: &str = "any";
@@ -157,6 +157,9 @@ pub struct NodeStatus {
     pub has_mail_server: bool,
     /// Whether updates reload Momentum's cluster manager instead.
     pub is_manager: bool,
+    /// Whether the node updates only by hand, because cluster.boot has `autoupdate=false`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_manual: bool,
     /// The health of the mail server with the checked-out release.
     pub health: NodeHealth,
     /// When its health was last checked.
@@ -168,6 +171,9 @@ pub struct NodeStatus {
     pub failure: Option<Box<NodeFailure>>,
     /// The changes that need a mail server restart.
     pub restart: Option<String>,
+    /// The last release that has added to `restart`, if the node reports it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restart_for: Option<Release>,
     /// The files with uncommitted changes.
     pub uncommitted: Option<String>,
     /// The options whose running values differ from the node's revisions.

@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::failure::{printable_line, shorten_to_bytes};
-use crate::{AgentReport, NodeFailure, TrafficReport};
+use crate::{AgentReport, NodeFailure, Release, TrafficReport};
 
 // Size limits, in bytes.
 const MAX_TEXT: usize = 300;
@@ -46,6 +46,9 @@ pub struct NodeReport {
     /// The changes that require a restart of the mail server.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restart: Option<String>,
+    /// The last release that has added to `restart`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restart_for: Option<Release>,
     /// The files that have uncommitted changes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub edited: Option<String>,

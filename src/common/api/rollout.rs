@@ -10,8 +10,8 @@ use ecconfigd_momentum::GLOBAL;
 
 use crate::gate_text::counted;
 use crate::{
-    ChangeSelector, GateResult, GateVerdict, NodeFailure, NumberedCommit, Release, ReleaseId,
-    is_default,
+    ChangeSelector, FailureStage, GateResult, GateVerdict, NodeFailure, NumberedCommit, Release,
+    ReleaseId, is_default,
 };
 
 /// The response to `GET` and `POST /subclusters/NAME/rollout`.
@@ -184,7 +184,7 @@ pub struct WaveStatus {
     pub healthy: NodeSample,
     /// The nodes that have failed.
     pub failed: NodeSample,
-    /// The nodes that neither pass nor fail the wave, for example because they are held or offline.
+    /// The nodes that neither pass nor fail the wave, for example because they are held, silent or edited.
     pub skipped: NodeSample,
 }
 
@@ -423,6 +423,9 @@ pub struct RolloutRequest {
     /// The `time` of the stop that the status showed. The request is rejected if the rollout has stopped again since.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stop_time: Option<u64>,
+    /// For `retry`: whether to accept the effect on mail that the SMTP probe or the gates have stopped the changes for.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub accept: bool,
     /// The node to act on. Required for `hold` and `unhold`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
@@ -439,7 +442,7 @@ pub struct RolloutRequest {
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
 pub enum RolloutAction {
-    /// Stop assigning the release to more nodes.
+    /// Hold back the release from every node that has not fetched it.
     Pause,
     /// Continue a paused rollout.
     Resume,
@@ -544,6 +547,7 @@ impl RolloutRequest {
             command,
             release: status.target(command).map(|release| release.id()),
             stop_time,
+            accept: false,
             node: None,
             reason: None,
             expires_in: None,
@@ -556,6 +560,7 @@ impl RolloutRequest {
             command,
             release: None,
             stop_time: None,
+            accept: false,
             node: Some(node.to_owned()),
             reason: None,
             expires_in: None,
@@ -655,6 +660,13 @@ impl RolloutStop {
     /// The stopped revisions of `global`, including any changes to the settings.
     pub fn global_range(&self) -> Option<StoppedRange> {
         StoppedRange::new(self.base.global.revision, self.release.global.revision)
+    }
+
+    /// Whether the SMTP probe or the gates have objected. They compare with the stable release, so they also stop a
+    /// change whose effect is intended.
+    pub fn can_be_accepted(&self) -> bool {
+        let mut failures = self.nodes.iter().filter_map(|node| node.failure.as_ref());
+        self.gates.is_some() || failures.any(|failure| failure.stage == FailureStage::Probe)
     }
 
     /// The cause on one line.

@@ -26,6 +26,9 @@ pub struct SubclusterHead {
     /// The polling node's assignment. Only present for the node's own subcluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub assignment: Option<Assignment>,
+    /// If the query has `manual`: what the pull has to wait for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pull_wait: Option<crate::PullWait>,
     /// For the commits in the query: the account that pushed each, if that is not the author or it needed approval.
     #[serde(default, skip_serializing_if = "is_default")]
     #[schemars(with = "Option<BTreeMap<crate::ObjectIdSchema, String>>")]

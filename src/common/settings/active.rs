@@ -133,10 +133,13 @@ mod tests {
     #[test]
     fn newest_valid_version_applies_in_full() {
         let active = select(vec![bake("1"), bake("2")]);
-        assert_eq!((active.settings.rollout.of("a").bake, active.problem), (1, None));
+        assert_eq!((active.settings.rollout.of("a").bake, active.problem), (Some(1), None));
         let typo = Content(b"rollout { bake = 1 } metrics { alow = ( ) }".to_vec());
         let active = select(vec![typo, NotRegular, TooLarge, bake("2"), bake("3")]);
-        assert_eq!((active.settings.rollout.of("a").bake, active.fallback()), (2, Some(commit(3))));
+        assert_eq!(
+            (active.settings.rollout.of("a").bake, active.fallback()),
+            (Some(2), Some(commit(3)))
+        );
         assert!(!active.is_locked());
         assert!(active.problem.unwrap().to_string().contains("did you mean allow?"));
     }

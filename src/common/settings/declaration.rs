@@ -188,6 +188,29 @@ impl ValueForm for Seconds {
     }
 }
 
+/// A value whose default depends on other options, so that it matters whether it is set.
+pub(crate) struct Optional<F> {
+    pub form: F,
+    /// Describes what applies if the option is not set.
+    pub default_text: &'static str,
+}
+
+impl<F: ValueForm> ValueForm for Optional<F> {
+    type Value = Option<F::Value>;
+
+    fn default_value(&self) -> Self::Value {
+        None
+    }
+
+    fn read(&self, option: &OptionAssignment<'_>) -> Result<Self::Value, Diagnostic> {
+        self.form.read(option).map(Some)
+    }
+
+    fn describe(&self) -> FormDescription {
+        FormDescription { default: self.default_text.to_owned(), ..self.form.describe() }
+    }
+}
+
 /// An optional string.
 pub(crate) struct StringOf<T> {
     pub parse: fn(&str) -> Option<T>,

@@ -100,8 +100,8 @@ mod tests {
 
         let rollout = settings.rollout.of("default");
         assert!(rollout.is_frozen);
-        assert_eq!(rollout.waves.len(), 2);
-        assert_eq!(rollout.bake, 600);
+        assert_eq!(rollout.waves.as_ref().unwrap().len(), 2);
+        assert_eq!(rollout.bake, Some(600));
         assert_eq!(settings.approval.stanzas().count(), 1);
         assert_eq!(settings.receivers.len(), 2);
     }

@@ -13,8 +13,8 @@ use lettre::message::Mailbox;
 use strum::{EnumString, IntoStaticStr, VariantArray};
 
 use crate::declaration::{
-    Declared, Integer, ListOf, OneOf, OptionDeclaration, Seconds, StanzaDeclaration, StringOf,
-    ValueForm, stanza,
+    Declared, Integer, ListOf, OneOf, OptionDeclaration, Optional, Seconds, StanzaDeclaration,
+    StringOf, ValueForm, stanza,
 };
 use crate::pattern::EVERY_SUBCLUSTER;
 use crate::rule_warnings::RuleSource;
@@ -273,17 +273,26 @@ impl NodeSettings {
 }
 
 stanza! {
-    /// `rollout ["SUBCLUSTER"] { ... }` rolls out new revisions [in waves](rollouts.md).
+    /// `rollout ["SUBCLUSTER"] { ... }` controls how new revisions [reach the nodes](rollouts.md).
     "rollout" => RolloutSettings {
-        /// The waves, in order. The remaining nodes update last. Without waves, all nodes update together.
-        "waves" => waves: Arc<[String]> = texts("names of nodes or groups, and percentages, such as \"10%\""),
+        /// The waves, in order. The remaining nodes update last. With an empty list, all nodes update together.
+        "waves" => waves: Option<Arc<[String]>> = Optional {
+            form: texts("names of nodes or groups, and percentages, such as \"10%\""),
+            default_text: "one mail server, then the rest",
+        },
         /// The bake time: how long a mail server must stay healthy with a release before its node confirms it.
-        /// Without waves, and for urgent changes, it is at most 30 seconds.
-        "bake" => bake: u32 = Seconds { from: 0, to: MAX_BAKE, default: 300 },
+        /// If all nodes update together, as for an urgent change, it is at most 30 seconds.
+        "bake" => bake: Option<u32> = Optional {
+            form: Seconds { from: 0, to: MAX_BAKE, default: 300 },
+            default_text: "30s, or 5m with `waves`",
+        },
         /// How many nodes may fail before a rollout in waves stops.
         "max_failed" => max_failed: u32 = Integer { from: 0, to: 20_000, default: 0 },
         /// How many nodes of a wave may update at the same time.
-        "at_once" => at_once: u32 = Integer { from: 1, to: 20_000, default: 20 },
+        "at_once" => at_once: Option<u32> = Optional {
+            form: Integer { from: 1, to: 20_000, default: 20 },
+            default_text: "all, or 20 with `waves`",
+        },
         /// Whether new revisions are held back from all nodes, except for urgent changes, such as those with `--now`.
         "freeze" => is_frozen: bool = OneOf {
             choices: &[("yes", true), ("no", false)],
@@ -308,10 +317,13 @@ stanza! {
             expected: "an IANA time zone, such as \"Europe/Berlin\" or \"UTC\"",
         },
         /// Whether the [gates](mail-checks.md#gates) compare each wave's mail traffic with that of the other nodes.
-        /// `report` only shows the verdict, and `enforce` stops the rollout if a gate fails.
-        "gates" => gates: GateMode = OneOf {
-            choices: &[("enforce", GateMode::Enforce), ("report", GateMode::Report), ("off", GateMode::Off)],
-            default: GateMode::Off,
+        /// `report` only shows the verdict. `enforce` stops the rollout if a gate fails, and waits for a verdict.
+        "gates" => gates: Option<GateMode> = Optional {
+            form: OneOf {
+                choices: &[("enforce", GateMode::Enforce), ("report", GateMode::Report), ("off", GateMode::Off)],
+                default: GateMode::Enforce,
+            },
+            default_text: "a failed gate stops the rollout, but no wave waits for a verdict",
         },
         /// The smallest rise in the share of rejected messages that fails a gate, in percentage points.
         "gate_rejected" => gate_rejected: u32 = Integer { from: 1, to: 100, default: 10 },
@@ -321,9 +333,9 @@ stanza! {
         "gate_failed" => gate_failed: u32 = Integer { from: 1, to: 100, default: 5 },
         /// How many messages the updated nodes of a wave must receive or deliver before a gate can pass.
         "gate_min_messages" => gate_min_messages: u32 = Integer { from: 1, to: 100_000_000, default: 50 },
-        /// The longest extension of the bake time while enforced gates are inconclusive.
+        /// The longest extension of the bake time while the gates are inconclusive, with `gates = enforce`.
         "gate_wait" => gate_wait: u32 = Seconds { from: 0, to: MAX_BAKE, default: 300 },
-        /// What the rollout does if enforced gates are still inconclusive after `gate_wait`.
+        /// What the rollout does if they are still inconclusive after `gate_wait`.
         "on_inconclusive" => on_inconclusive: InconclusivePolicy = OneOf {
             choices: &[
                 ("continue", InconclusivePolicy::Continue),

@@ -47,8 +47,7 @@ pub fn update_checkout(
     ensure_updatable(update, working_copy)?;
     fetch_release(update, remote, working_copy, release.id(), allowed)?;
     let check = TreeCheck::of(context, working_copy)?;
-    let updated = match check_out(update, working_copy, lock, release.id(), check.as_ref(), false)?
-    {
+    let updated = match check_out(update, working_copy, lock, release.id(), check.as_ref())? {
         Ok(updated) => updated,
         Err(cause) => {
             let incoming = IncomingRevisions::between(working_copy, before, release.id());
@@ -127,7 +126,6 @@ pub fn check_out(
     lock: &WorkingCopyLock,
     release: ReleaseId,
     check: Option<&TreeCheck<'_>>,
-    is_in_wave: bool,
 ) -> Result<Result<UpdatedFiles, TreeRejection>, Error> {
     let staged = check.filter(|check| !check.is_live).map(|check| check as &dyn TreeValidator);
     let live = check.filter(|check| check.is_live).map(|check| check as &dyn TreeValidator);
@@ -147,7 +145,7 @@ pub fn check_out(
     match outcome {
         UpdateOutcome::Updated(updated) => Ok(Ok(updated)),
         UpdateOutcome::Conflicted(conflicts) => {
-            Err(conflict_error(update.context, working_copy, release, &conflicts, is_in_wave))
+            Err(conflict_error(update.context, working_copy, release, &conflicts))
         }
         UpdateOutcome::Rejected { cause, set_aside } => {
             update.context.emit(AgentEvent::EditsSetAside(&set_aside));
@@ -164,7 +162,6 @@ pub fn conflict_error(
     working_copy: &WorkingCopy,
     release: ReleaseId,
     conflicts: &[MergeConflict],
-    is_in_wave: bool,
 ) -> Error {
     context.emit(AgentEvent::Conflicts(conflicts));
     let before = checked_out(working_copy).unwrap_or(release);
@@ -174,19 +171,6 @@ pub fn conflict_error(
         IncomingRevisions::between(working_copy, before, release).describe()
     ))
     .note("no files were changed");
-    // The conflict stops the rollout, and a pull then has nothing to merge.
-    if is_in_wave {
-        let subcluster = &working_copy.own_checkout().subcluster;
-        return Error::refused(
-            message,
-            [
-                "to discard the edits to a file, run `eccfg revert FILE`",
-                &format!(
-                    "if the rollout has stopped, then run `eccfg rollout retry --subcluster {subcluster}`"
-                ),
-            ],
-        );
-    }
     Error::refused(
         message,
         [

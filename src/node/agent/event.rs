@@ -30,6 +30,10 @@ pub enum AgentEvent<'a> {
     RevertingStoppedRollout { subcluster: &'a str, own: &'a str },
     /// A revision that is newer than the node's was stopped.
     HeldBack { subcluster: &'a str },
+    /// A manual pull waits for the mail server that goes first, which may be this one. `bake` is in seconds.
+    AwaitingVerdict { is_first: bool, bake: u32 },
+    /// A manual pull ends without the change that it has waited for, whose rollout now waits for a person.
+    RolloutWaits,
     /// The assigned release is the packaged templates, so the node keeps its files.
     TemplatesNotLoaded,
     /// The node is held, and so gets no newer revisions.

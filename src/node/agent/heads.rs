@@ -6,7 +6,9 @@ use ecconfigd_api::{NumberedCommit, Release};
 use ecconfigd_base::message::Message;
 use ecconfigd_base::time::timed;
 use ecconfigd_client as client;
-use ecconfigd_client::{HeadsQuery, HeadsResponse, Remote, ServerRejectionKind, SubclusterHead};
+use ecconfigd_client::{
+    HeadsQuery, HeadsResponse, Remote, ServerRejectionKind, SubclusterHead, WaveEntry,
+};
 use ecconfigd_momentum::Address;
 use ecconfigd_worktree::{Checkout, WorkingCopy};
 use git2::Oid;
@@ -23,7 +25,7 @@ pub fn poll_heads(
     working_copy: &WorkingCopy,
     etag: Option<&str>,
     wait: Duration,
-    joins_wave: bool,
+    entry: WaveEntry,
 ) -> Result<HeadsResponse, Error> {
     let names = working_copy.subclusters();
     let node = own_name(context, working_copy)?;
@@ -37,7 +39,7 @@ pub fn poll_heads(
         wait,
         report: report.as_ref(),
         node: node.as_deref(),
-        joins_wave,
+        entry,
     };
     timed(format_args!("poll {}", names.join(" and ")), || Ok(remote.poll_heads(&query)?))
 }
@@ -47,11 +49,11 @@ pub fn confirmed_heads(
     context: Context<'_>,
     remote: &mut Remote,
     working_copy: &WorkingCopy,
-    joins_wave: bool,
+    entry: WaveEntry,
 ) -> Result<Vec<SubclusterHead>, Error> {
     let names = working_copy.subclusters();
     Ok(match own_name(context, working_copy)? {
-        Some(node) => remote.confirmed_assignment(&names, &node, joins_wave)?,
+        Some(node) => remote.confirmed_assignment(&names, &node, entry)?,
         None => remote.confirmed_subclusters(&names)?,
     })
 }
@@ -61,9 +63,9 @@ pub fn newest_heads(
     context: Context<'_>,
     remote: &mut Remote,
     working_copy: &WorkingCopy,
-    joins_wave: bool,
+    entry: WaveEntry,
 ) -> Result<Vec<SubclusterHead>, Error> {
-    match poll_heads(context, remote, working_copy, None, Duration::ZERO, joins_wave)? {
+    match poll_heads(context, remote, working_copy, None, Duration::ZERO, entry)? {
         HeadsResponse::Heads { heads, .. } => Ok(heads),
         HeadsResponse::Unchanged { .. } => Err(Error::refused(
             Message::new(format!(

@@ -57,7 +57,7 @@ pub use node::identity::NodeIdentity;
 pub use node::profile::{ignored_variables, own_profile};
 pub use node::settings::settings_at;
 pub use preview::preview_pull;
-pub use pull::pull;
+pub use pull::{PullEnd, pull, pull_through_rollout};
 pub use redaction::load_redactor;
 pub use rejection::UpdateRejection;
 pub use report::{

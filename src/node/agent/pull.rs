@@ -1,15 +1,17 @@
 //! Tries the node's servers in order until one can serve the pull.
 
 use std::thread::sleep;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use ecconfigd_client::Remote;
+use ecconfigd_api::PullWait;
+use ecconfigd_client::{Remote, WaveEntry};
+use ecconfigd_fleet::node::NodeMemory;
 use ecconfigd_worktree::WorkingCopy;
 
 use super::heads::newest_heads;
 use super::monitor;
 use super::probe::status;
-use super::report::{is_watch_running, report_disk_error, send_report};
+use super::report::{is_watch_running, report_disk_error, send_report, send_report_with};
 use super::state::AgentState;
 use super::update::{OlderRevision, Update, UpdateMode, UpdateResult, working_copy_to_update};
 use crate::mail_server::traffic::MailCounters;
@@ -19,6 +21,58 @@ use crate::{AgentEvent, Context, Error, Login};
 /// The time between updates while the health checks are failing.
 pub const WAITING_INTERVAL: Duration = Duration::from_secs(1);
 
+/// How a pull has ended that may wait for a rollout.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PullEnd {
+    /// The node has what it can get without a person.
+    Done,
+    /// The rollout that it waited for has stopped.
+    Stopped,
+    /// That rollout has not got far enough in time.
+    TimedOut,
+}
+
+/// Repeats a [`pull`] while one mail server tries a change first: until the verdict if that is this node, and otherwise
+/// until this node has the change. Later commits do not extend the wait.
+///
+/// # Errors
+/// As for [`pull`].
+pub fn pull_through_rollout(
+    context: Context<'_>,
+    mode: UpdateMode,
+    timeout: Duration,
+) -> Result<PullEnd, Error> {
+    let start = Instant::now();
+    let Some(first) = pull_once(context, mode)? else { return Ok(PullEnd::Done) };
+    let mode = UpdateMode { retries_rejected: false, ..mode };
+    let state_directory = context.host.open_working_copy()?.paths.state;
+    let mut wait = Some(first);
+    let mut shown = None;
+    loop {
+        let memory = AgentState::load(&state_directory).memory;
+        let Some(assignment) = memory.as_ref().map(NodeMemory::assignment) else {
+            return Ok(PullEnd::Done);
+        };
+        let is_first = wait.is_some_and(|wait| wait.is_first);
+        let reached = if is_first { assignment.stable } else { assignment.release };
+        if reached.contains(first.release) {
+            return Ok(PullEnd::Done);
+        } else if assignment.is_stopped() {
+            return Ok(PullEnd::Stopped);
+        } else if wait.is_none() {
+            context.emit(AgentEvent::RolloutWaits);
+            return Ok(PullEnd::Done);
+        } else if start.elapsed() >= timeout + Duration::from_secs(assignment.bake.into()) {
+            return Ok(PullEnd::TimedOut);
+        }
+        if shown.replace(is_first) != Some(is_first) {
+            context.emit(AgentEvent::AwaitingVerdict { is_first, bake: assignment.bake });
+        }
+        sleep(WAITING_INTERVAL);
+        wait = pull_once(context, mode)?;
+    }
+}
+
 /// Updates the working copy from the first server that can serve it. The node moves to an older revision only if no
 /// server has its current one, and then only with `--allow-older` or, in an automatic update, when a majority of the
 /// cluster has nothing newer. The same applies to an assignment that is older than one that the node has seen.
@@ -27,10 +81,14 @@ pub const WAITING_INTERVAL: Duration = Duration::from_secs(1);
 /// [`Error::Refused`] if the user has to act first, as on a conflict; [`Error::Rejected`] if the new files fail on
 /// this node, or failed earlier and the pull is manual; [`Error::Reload`] if the mail server does not reload.
 pub fn pull(context: Context<'_>, mode: UpdateMode) -> Result<(), Error> {
-    let Some(update) = Update::prepare(context, mode)? else { return Ok(()) };
+    pull_once(context, mode).map(drop)
+}
+
+fn pull_once(context: Context<'_>, mode: UpdateMode) -> Result<Option<PullWait>, Error> {
+    let Some(update) = Update::prepare(context, mode)? else { return Ok(None) };
     let result =
         pull_from_any_server(&update).inspect_err(|error| report_disk_error(context, error));
-    let Err(error) = result else { return Ok(()) };
+    let Err(error) = result else { return Ok(update.pull_wait.get()) };
 
     // A bad release must not stay live because it has cut the node off, or has made the update fail.
     if may_have_prevented_checks(&error)
@@ -129,11 +187,18 @@ fn pull_from(
     older: OlderRevision,
 ) -> Result<(), Error> {
     let context = update.context;
+    // The server ignores what a password says about a node that has a key.
+    let has_node_login = context.host.has_node_login();
+    let is_ignored = !has_node_login && matches!(NodeIdentity::load(context.layout), Ok(Some(_)));
+    if is_ignored && update.mode.entry != WaveEntry::Planned {
+        send_report_with(context, remote, working_copy, has_node_login, update.mode.entry);
+    }
     let mut heads = match older {
         // The update requests confirmed heads itself.
         OlderRevision::AcceptedIfConfirmed => None,
-        _ => Some(newest_heads(context, remote, working_copy, update.mode.joins_wave)?),
+        _ => Some(newest_heads(context, remote, working_copy, update.mode.entry)?),
     };
+    update.pull_wait.set(heads.iter().flatten().find_map(|head| head.pull_wait));
     // Loaded after the poll, because building the report may change the state.
     let state_before = AgentState::load(&working_copy.paths.state);
     let result = until_decided(context, || update.run(remote, working_copy, heads.take(), older));
@@ -144,10 +209,7 @@ fn pull_from(
             | Err(Error::Rejected { is_repeat: true, .. } | Error::Older { .. })
     );
 
-    // The server has ignored the report in the poll if the node has a key but did not log in with it.
-    let has_node_login = context.host.has_node_login();
-    let was_ignored = !has_node_login && matches!(NodeIdentity::load(context.layout), Ok(Some(_)));
-    if has_state_changed || !has_done_nothing || was_ignored {
+    if has_state_changed || !has_done_nothing || is_ignored {
         send_report(context, remote, working_copy, has_node_login);
     }
     result.map(drop)

@@ -4,7 +4,7 @@ use std::fs::{File, TryLockError};
 
 use ecconfigd_api::{AgentReport, NodeFailure, NodeHealth, NodeReport, UpdateMethod};
 use ecconfigd_base::message::ToMessage;
-use ecconfigd_client::{HeadsQuery, RedactedReport, Remote};
+use ecconfigd_client::{HeadsQuery, RedactedReport, Remote, WaveEntry};
 use ecconfigd_fleet::node::NodeMemory;
 use ecconfigd_momentum::{AutoUpdate, is_node_name};
 use ecconfigd_worktree::{MergeStrategy, SavedEdits, WorkingCopy, WorkingCopyPaths};
@@ -130,6 +130,7 @@ fn build(
         error,
         failure,
         restart: record.restart.as_ref().and_then(PendingRestart::describe),
+        restart_for: record.restart.as_ref().and_then(|pending| pending.needed_by),
         edited: edits,
         differs: record
             .running_differences
@@ -180,10 +181,24 @@ pub fn send_report(
     working_copy: &WorkingCopy,
     has_node_login: bool,
 ) {
+    send_report_with(context, remote, working_copy, has_node_login, WaveEntry::Planned);
+}
+
+/// Like [`send_report`], and asks for a place in the rollout.
+pub(crate) fn send_report_with(
+    context: Context<'_>,
+    remote: &mut Remote,
+    working_copy: &WorkingCopy,
+    has_node_login: bool,
+    entry: WaveEntry,
+) {
     let mut send = || -> Result<(), Error> {
         let Some(report) = own_report(context, working_copy)? else { return Ok(()) };
         let names = &working_copy.subclusters();
-        let query = HeadsQuery { names, report: Some(&report), ..HeadsQuery::default() };
+        let node = known_name(context)?.filter(|_| entry != WaveEntry::Planned);
+        let node = node.as_deref();
+        let query =
+            HeadsQuery { names, report: Some(&report), node, entry, ..HeadsQuery::default() };
         match NodeIdentity::load(context.layout)? {
             Some(identity) if !has_node_login => {
                 identity.connect(context, remote.address())?.poll_heads(&query)?

@@ -3,9 +3,9 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use ecconfigd_api::Assignment;
+use ecconfigd_api::{Assignment, PullWait};
 use ecconfigd_base::message::Message;
-use ecconfigd_client::{Remote, SubclusterHead};
+use ecconfigd_client::{Remote, SubclusterHead, WaveEntry};
 use ecconfigd_momentum::{AutoUpdate, ClusterBoot};
 use ecconfigd_worktree::{GLOBAL, MergeStrategy, WorkingCopy, WorkingCopyLock};
 
@@ -21,7 +21,7 @@ use crate::mail_server::{duravip, reload};
 use crate::monitor::HealthCheck;
 use crate::{AgentEvent, Context, Error, lock, secrets};
 
-/// How to update the working copy. The default is `eccfg pull` without options.
+/// How to update the working copy. The default is a manual update to the assigned release.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct UpdateMode {
     /// Whether the timer or `eccfg watch` started the update. It then obeys `autoupdate` in cluster.boot, logs in as
@@ -35,8 +35,8 @@ pub struct UpdateMode {
     pub allows_older: bool,
     /// Whether to retry a revision that this node has rejected.
     pub retries_rejected: bool,
-    /// Whether the node joins the current wave, even if the rollout has not reached it.
-    pub joins_wave: bool,
+    /// Whether the node asks for a release whose rollout has not reached it.
+    pub entry: WaveEntry,
 }
 
 /// The result of a successful update.
@@ -67,12 +67,20 @@ pub struct Update<'a> {
     boot: Option<ClusterBoot>,
     /// Whether the last run has left the node watching a release or looking for one, so that another is due soon.
     pub is_watched: Cell<bool>,
+    /// What the server has told a manual pull to wait for.
+    pub pull_wait: Cell<Option<PullWait>>,
 }
 
 impl<'a> Update<'a> {
     /// Reads cluster.boot.
     pub fn new(context: Context<'a>, mode: UpdateMode) -> Result<Self, Error> {
-        Ok(Self { context, mode, boot: context.cluster_boot()?, is_watched: Cell::new(false) })
+        Ok(Self {
+            context,
+            mode,
+            boot: context.cluster_boot()?,
+            is_watched: Cell::new(false),
+            pull_wait: Cell::new(None),
+        })
     }
 
     /// Like [`Self::new`], but notifies the user and returns `None` unless the update [is allowed](Self::is_allowed).
@@ -156,7 +164,7 @@ impl<'a> Update<'a> {
         if working_copy.is_at(&commits_of(working_copy, release.id()))?
             && (!is_node || self.is_at_rest(working_copy, &state, &response.assignment, &health)?)
         {
-            if !self.mode.is_automatic {
+            if self.shows_unchanged() {
                 self.context.emit(AgentEvent::AtRevisions(&heads_at(working_copy, release)));
                 self.explain_assignment(working_copy, &response.assignment);
             }
@@ -206,6 +214,11 @@ impl<'a> Update<'a> {
             && !working_copy.secrets().need_repair()?)
     }
 
+    /// Whether to print the revisions if nothing has changed. A pull that waits does so only at its end.
+    pub fn shows_unchanged(&self) -> bool {
+        !self.mode.is_automatic && self.pull_wait.get().is_none()
+    }
+
     /// Whether to follow a server that has lost history. `is_trusted` means that a majority or the user confirms it.
     pub fn accepts_lost_history(&self, is_trusted: bool) -> bool {
         is_trusted && (self.mode.is_automatic || self.mode.allows_older)
@@ -231,9 +244,9 @@ impl<'a> Update<'a> {
     ) -> Result<ServerAssignment, Error> {
         let needs_majority = older == OlderRevision::AcceptedIfConfirmed;
         let heads = if needs_majority {
-            confirmed_heads(self.context, remote, working_copy, self.mode.joins_wave)?
+            confirmed_heads(self.context, remote, working_copy, self.mode.entry)?
         } else {
-            newest_heads(self.context, remote, working_copy, self.mode.joins_wave)?
+            newest_heads(self.context, remote, working_copy, self.mode.entry)?
         };
         let mut response = ServerAssignment::new(self.context, remote, working_copy, &heads)?;
         response.is_confirmed = needs_majority;

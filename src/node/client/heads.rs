@@ -73,7 +73,7 @@ impl Remote {
         self.get(&format!("/subclusters?{}&consistent", name_parameters(names)))
     }
 
-    /// Like [`Remote::confirmed_subclusters`] for a node. With `joins_wave`, the node first joins the current wave.
+    /// Like [`Remote::confirmed_subclusters`] for a node.
     ///
     /// # Errors
     /// Same as [`Remote::subclusters`].
@@ -81,12 +81,12 @@ impl Remote {
         &mut self,
         names: &[&str],
         node: &str,
-        joins_wave: bool,
+        entry: WaveEntry,
     ) -> Result<Vec<SubclusterHead>, Error> {
         let names = name_parameters(names);
         let node = percent_encode(node);
-        let join = if joins_wave { "&join" } else { "" };
-        let path = format!("/subclusters?{names}&rollouts={node}{join}&consistent");
+        let entry = entry.parameter();
+        let path = format!("/subclusters?{names}&rollouts={node}{entry}&consistent");
         let request = HttpRequest { method: Method::POST, ..HttpRequest::get(path) };
         read_json(self.client.execute(&request, &mut |_| {})?)
     }
@@ -118,8 +118,30 @@ pub struct HeadsQuery<'a> {
     pub report: Option<&'a RedactedReport>,
     /// The node whose assignment is requested.
     pub node: Option<&'a str>,
-    /// Whether the node joins the current wave, so that it is assigned the candidate.
-    pub joins_wave: bool,
+    /// Whether the node asks for the candidate before its wave.
+    pub entry: WaveEntry,
+}
+
+/// How a node gets into a rollout.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum WaveEntry {
+    /// With its wave.
+    #[default]
+    Planned,
+    /// As the first node, if the place is free. The response says what the pull has to wait for.
+    Manual,
+    /// It joins the current wave.
+    Now,
+}
+
+impl WaveEntry {
+    fn parameter(self) -> &'static str {
+        match self {
+            Self::Planned => "",
+            Self::Manual => "&manual",
+            Self::Now => "&join",
+        }
+    }
 }
 
 /// The response to a [`HeadsQuery`].
@@ -169,10 +191,7 @@ impl HeadsQuery<'_> {
             parameters.push(format!("wait={}", self.wait.as_secs()));
         }
         if let Some(node) = self.node {
-            parameters.push(format!("rollouts={}", percent_encode(node)));
-            if self.joins_wave {
-                parameters.push("join".to_owned());
-            }
+            parameters.push(format!("rollouts={}{}", percent_encode(node), self.entry.parameter()));
         }
         format!("/subclusters?{}", parameters.join("&"))
     }

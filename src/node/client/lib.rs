@@ -36,7 +36,7 @@ pub use git::TransferProgress;
 pub use git::joint_push::BootUpdate;
 pub use git::push::PushResult;
 pub use git::small_packs::combine_small_packs;
-pub use heads::{HeadsQuery, HeadsResponse};
+pub use heads::{HeadsQuery, HeadsResponse, WaveEntry};
 pub use health::{HEALTH_TIMEOUT, Health, check_health};
 pub use http::dial::probe_certificate;
 pub use http::local::{LocalHttpError, get_local};

@@ -20,7 +20,7 @@ use ecconfigd_worktree::TakeoverError;
 use crate::cli::time::exact_time;
 
 /// The exit codes and their meanings, for `--help`, the manual page and the journal.
-pub(crate) const EXIT_CODES: [(u8, &str); 13] = [
+pub(crate) const EXIT_CODES: [(u8, &str); 14] = [
     (0, "success"),
     (1, "the operation was rejected, or something needs your attention"),
     (2, "invalid command line"),
@@ -34,6 +34,7 @@ pub(crate) const EXIT_CODES: [(u8, &str); 13] = [
     (10, "the configuration has errors"),
     (11, "the change became a proposal and awaits approval"),
     (12, "the change was committed, but a stop holds it back"),
+    (13, "the rollout is complete, but a node lacks the change or needs a restart"),
 ];
 
 /// A failed command. Its `Display` is the message without the hints.
@@ -43,6 +44,8 @@ pub(crate) const EXIT_CODES: [(u8, &str); 13] = [
 pub enum Error {
     /// Nothing is broken, but the user must act first. A reason that other code must recognize gets its own variant.
     Refused(Message),
+    /// A change is stable, but not in effect on the nodes that the message names.
+    NotInEffect(Message),
     /// The text says what was left alone.
     Unconfirmed(&'static str),
     /// Another error, whose own hints do not fit the situation.
@@ -91,7 +94,7 @@ pub enum Error {
 impl ToMessage for Error {
     fn to_message(&self) -> Message {
         match self {
-            Self::Refused(message) => message.clone(),
+            Self::Refused(message) | Self::NotInEffect(message) => message.clone(),
             Self::Unconfirmed(outcome) => {
                 Message::new("cannot ask for confirmation without a terminal")
                     .note(*outcome)
@@ -197,6 +200,7 @@ impl Error {
             Self::File { .. } | Self::Worktree(File { .. } | Git(_) | PrivateHistory(_)) => 6,
             Self::Agent(agent::Error::Reload(_)) => 7,
             Self::Undecided(_) => 8,
+            Self::NotInEffect(_) => 13,
             Self::Agent(
                 agent::Error::Rejected { .. }
                 | agent::Error::WouldBeRejected(_)

@@ -97,7 +97,7 @@ fn merge_machines<'a>(rows: &[FleetRow<'a>]) -> Option<FleetRow<'a>> {
 }
 
 fn assignment<'a>(rollout: &'a SubclusterRollout, report: &NodeReport) -> NodeAssignment<'a> {
-    let assignment = rollout.state.assignment(&report.node);
+    let assignment = rollout.state.assignment(&report.node, Some(&report.agent));
     NodeAssignment {
         newest: Some(rollout.newest),
         target: Some(assignment.release),

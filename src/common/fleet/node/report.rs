@@ -45,6 +45,7 @@ impl NodeMemory {
             if has_mail_server { self.health.passing_for() } else { Some(assignment.bake) };
         AgentReport {
             handled,
+            has_fetched: Some(!assignment.is_held || self.is_assigned(self.current)),
             checked_out,
             loaded: loaded.map(|tree| tree.release.id()),
             health: if has_mail_server { self.health() } else { NodeHealth::Healthy },

@@ -1,15 +1,18 @@
 //! What administrators and nodes can request from the planner.
 
-use ecconfigd_api::{NodeHold, Release, ReleaseId, RolloutAction, RolloutPhase};
+use std::collections::BTreeMap;
+
+use ecconfigd_api::{NodeHold, Release, ReleaseId, RolloutAction, RolloutPhase, RolloutStop};
 use ecconfigd_momentum::GLOBAL;
 use serde::{Deserialize, Serialize};
 
 use super::plan::bucket_of;
 use super::planner::{Draft, RolloutEvent, SubclusterDraft};
-use super::queue;
+use super::progress::{Tally, Timers};
 use super::status::status_of;
 use super::stops::{self, StopCause};
 use super::waves::{self, MAX_ADDED};
+use super::{first_node, queue};
 
 /// Maximum number of held nodes in a subcluster. Each is part of the state that every step rewrites.
 const MAX_HELD: usize = 1000;
@@ -27,6 +30,9 @@ pub enum PlannerCommand {
         release: ReleaseId,
         /// The time of the stop that the administrator has seen, if any.
         stop_time: Option<u64>,
+        /// For a retry: whether the probe and the gates only report in its rollout.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        accepts: bool,
         /// The administrator's account.
         by: String,
     },
@@ -50,6 +56,13 @@ pub enum PlannerCommand {
     },
     /// Adds a node to the current wave, for `eccfg pull --now`. Without a rollout, it does nothing.
     Join {
+        /// The node's own subcluster.
+        subcluster: String,
+        /// The node's name.
+        node: String,
+    },
+    /// Adds a node to the first wave of the default plan for a manual pull, if it may go first or carries no mail.
+    Pull {
         /// The node's own subcluster.
         subcluster: String,
         /// The node's name.
@@ -86,6 +99,12 @@ pub enum CommandError {
     /// The wave has taken in the maximum number of nodes.
     #[error("too many nodes have joined the current wave (the limit is {MAX_ADDED})")]
     TooManyJoined,
+    /// The node of a [`PlannerCommand::Pull`] has to wait for its wave.
+    #[error("another mail server goes first")]
+    NotFirst,
+    /// A retry was to accept a change that no comparison has stopped.
+    #[error("nothing to accept: neither the SMTP probe nor a gate has stopped the rollout")]
+    NothingToAccept,
     /// This node is not held.
     #[error("node {0} is not held")]
     NotHeld(String),
@@ -98,9 +117,13 @@ fn describe(phase: RolloutPhase) -> String {
     }
 }
 
-pub(super) fn execute(draft: &mut Draft<'_>, command: &PlannerCommand) -> Result<(), CommandError> {
+pub(super) fn execute(
+    draft: &mut Draft<'_>,
+    timers: &BTreeMap<String, Timers>,
+    command: &PlannerCommand,
+) -> Result<(), CommandError> {
     match command {
-        PlannerCommand::Control { subcluster, action, release, stop_time, by } => {
+        PlannerCommand::Control { subcluster, action, release, stop_time, accepts, by } => {
             let mut named = find(draft, subcluster)?;
             check_target(&named, *action, *release, *stop_time)?;
             match action {
@@ -112,6 +135,12 @@ pub(super) fn execute(draft: &mut Draft<'_>, command: &PlannerCommand) -> Result
                     stops::stop_rollout(&mut named, StopCause::Aborted { by: by.clone() });
                 }
                 RolloutAction::Promote => queue::start(&mut named, true, None),
+                RolloutAction::Retry if *accepts => {
+                    if !named.state.stop().is_some_and(RolloutStop::can_be_accepted) {
+                        return Err(CommandError::NothingToAccept);
+                    }
+                    stops::accept(draft, subcluster);
+                }
                 RolloutAction::Retry => stops::retry(draft, subcluster),
                 // These have commands of their own.
                 RolloutAction::Hold | RolloutAction::Unhold => {}
@@ -133,17 +162,31 @@ pub(super) fn execute(draft: &mut Draft<'_>, command: &PlannerCommand) -> Result
                 return Err(CommandError::NotHeld(node.clone()));
             }
         }
-        PlannerCommand::Join { subcluster, node } => {
+        PlannerCommand::Join { subcluster, node } => join(&mut find(draft, subcluster)?, node)?,
+        PlannerCommand::Pull { subcluster, node } => {
             let mut named = find(draft, subcluster)?;
-            let Some(rollout) = &mut named.state.rollout else { return Ok(()) };
-            if rollout.wave_of(node, bucket_of(node)).is_none() {
-                if rollout.current_wave().added.len() >= MAX_ADDED {
-                    return Err(CommandError::TooManyJoined);
-                }
-                waves::take_in(&mut named, node.clone());
+            let tally = timers
+                .get(subcluster)
+                .and_then(|timers| Tally::new(named.input, subcluster, named.state, timers));
+            if !tally.is_some_and(|tally| first_node::admits_pull(&tally, node)) {
+                return Err(CommandError::NotFirst);
             }
+            join(&mut named, node)?;
         }
         PlannerCommand::Plan => {}
+    }
+    Ok(())
+}
+
+/// Adds a node to the current wave, unless a wave has reached it. Having asked, it keeps its place.
+fn join(draft: &mut SubclusterDraft<'_>, node: &str) -> Result<(), CommandError> {
+    let Some(rollout) = &mut draft.state.rollout else { return Ok(()) };
+    rollout.current_wave().offered.remove(node);
+    if rollout.wave_of(node, bucket_of(node)).is_none() {
+        if rollout.current_wave().added.len() >= MAX_ADDED {
+            return Err(CommandError::TooManyJoined);
+        }
+        waves::take_in(draft, node.to_owned(), false);
     }
     Ok(())
 }

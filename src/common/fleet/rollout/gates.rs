@@ -9,6 +9,7 @@ use std::time::Duration;
 use ecconfigd_api::{GateVerdict, NodeSample, Timestamp, WaveVerdict};
 use ecconfigd_settings::{GateMode, InconclusivePolicy};
 
+use super::change;
 use super::plan::NEXT_POLL;
 use super::planner::PlannerInput;
 use super::progress::{NodeProgress, Progress, Tally};
@@ -73,7 +74,10 @@ impl GateAnalysis {
         self.baked = is_baked.then(|| self.baked.unwrap_or(input.now));
         if is_due {
             self.analyzed = input.now;
-            self.verdict = Some(analyze(input, name, state, rollout, nodes));
+            let verdict = analyze(input, name, state, rollout, nodes);
+            // A site that has neither counters nor a setting is not told of gates in every rollout.
+            let is_set = input.settings.rollout.of(name).gates.is_some();
+            self.verdict = (is_set || !verdict.lacks_counters()).then_some(verdict);
         }
     }
 }
@@ -97,10 +101,15 @@ pub(super) fn action<'a>(tally: &Tally<'a>) -> GateAction<'a> {
     if !verdict.is_enforced || verdict.verdict == GateVerdict::Passed {
         return record(false);
     }
+    let settings = tally.input.settings.rollout.of(tally.name);
+    // Without the setting, a lack of mail delays nothing, and is no reason for a warning.
+    if settings.gates.is_none() {
+        return GateAction::Continue;
+    }
     if tally.input.now < deadline {
         return GateAction::Wait;
     }
-    match tally.input.settings.rollout.of(tally.name).on_inconclusive {
+    match settings.on_inconclusive {
         InconclusivePolicy::Continue => record(false),
         InconclusivePolicy::Pause => record(true),
         InconclusivePolicy::Stop => GateAction::Stop(verdict),
@@ -157,9 +166,29 @@ fn analyze(
     WaveVerdict {
         wave: rollout.waves.len(),
         verdict: canary::overall_verdict(&results),
-        is_enforced: settings.gates == GateMode::Enforce,
+        is_enforced: are_enforced(input, name, state, rollout),
         nodes: sample,
         results,
+    }
+}
+
+/// Whether a failed gate stops the rollout. It does not if a person has said that the mail is meant to get worse.
+fn are_enforced(
+    input: &PlannerInput<'_>,
+    name: &str,
+    state: &RolloutState,
+    rollout: &Rollout,
+) -> bool {
+    let expects_worse_mail = || {
+        let pending = input.log.pending(name, state.stable.id(), rollout.candidate.id());
+        let changes = change::between(input.log, name, state.stable.id(), rollout.candidate.id());
+        let mut expecting = changes.iter().filter(|change| change.options.expects_worse_mail);
+        expecting.any(|change| pending.iter().any(|other| other.id == change.id()))
+    };
+    match input.settings.rollout.of(name).gates {
+        _ if rollout.is_accepted => false,
+        Some(mode) => mode == GateMode::Enforce,
+        None => !expects_worse_mail(),
     }
 }
 

@@ -1,8 +1,9 @@
 //! The rollout planner: decides which release each node should run. `docs/rollouts.md` lists its guarantees.
 //!
 //! Each subcluster has a *stable* release, and at most one *candidate*. A *rollout* sends the candidate to the nodes in
-//! *waves*, and makes it stable. A *direct* rollout has one wave of all nodes. A rollout that fails leaves a *stop*,
-//! which holds back its changes until a person undoes or retries them.
+//! *waves*, and makes it stable. The *default plan* has two waves: one mail server, and the rest. A *direct* rollout has
+//! one wave of all nodes. A rollout that fails leaves a *stop*, which holds back its changes until a person undoes or
+//! retries them.
 //!
 //! | file | contents |
 //! |---|---|
@@ -15,6 +16,7 @@
 //! | `stops` | what a stop holds back, and what ends it |
 //! | `progress` | whether a node counts, and whether it has confirmed or failed |
 //! | `waves` | when a wave reaches more nodes, passes or fails |
+//! | `first_node` | which mail server goes first in the default plan, and what a manual pull gets |
 //! | `gates` | whose traffic is compared, and what the verdict does to a wave |
 //! | `windows` | whether a maintenance window is open, and when that changes |
 //! | `command` | what administrators can request |
@@ -25,6 +27,7 @@
 mod change;
 mod command;
 mod epoch;
+mod first_node;
 mod gates;
 mod nodes;
 mod outlook;
@@ -48,7 +51,7 @@ pub use command::{CommandError, PlannerCommand};
 pub use epoch::Epoch;
 pub use nodes::{MAX_TABLE_SERIES, NodeObservation, NodeTable};
 pub use outlook::{Outlook, outlook};
-pub use plan::groups_of;
+pub use plan::{groups_of, has_gates};
 pub use planner::{Planner, PlannerInput, PlannerStep, RolloutEvent};
 pub use series::{StoredSeries, TrafficRecorder, TrafficSeries};
 pub use state::{RolloutState, RolloutStates, stable_global};

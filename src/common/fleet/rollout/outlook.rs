@@ -2,6 +2,7 @@
 
 use ecconfigd_api::{Release, RolloutStop, WaitReason};
 
+use super::nodes::NodeTable;
 use super::planner::{Draft, Planner, PlannerInput};
 use super::queue;
 
@@ -27,11 +28,12 @@ pub enum Outlook {
 /// Takes a planning step that nobody stores, and returns where that leaves the newest release. `None` if the subcluster
 /// has none.
 ///
-/// Any member can do this, because the reports only decide how rollouts end. `is_blocked` is the one thing that the
-/// queue needs to know from them: whether no mail server can confirm the candidate.
+/// Any member can do this, because the reports mostly decide how rollouts end. The queue needs only two things from
+/// them: a mail server in `input.nodes`, if there is one, and whether none can confirm the candidate (`is_blocked`).
 pub fn outlook(input: &PlannerInput<'_>, name: &str, is_blocked: bool) -> Option<Outlook> {
     // Without all reports, no rollout passes or fails, and none starts in waves.
-    let without_reports = PlannerInput { has_asked_all_members: false, ..*input };
+    let without_reports =
+        PlannerInput { has_asked_all_members: false, nodes: &NodeTable::default(), ..*input };
     let mut draft = Draft::new(&without_reports);
     Planner::default().settle(&mut draft);
 

@@ -10,8 +10,17 @@ use ecconfigd_settings::{GateMode, RolloutSettings, Settings, wave_percent};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-/// The longest bake time of a direct rollout, in seconds.
-const MAX_DIRECT_BAKE: u32 = 30;
+use super::planner::PlannerInput;
+use super::state::RolloutState;
+
+/// The bake time without `waves`, and the longest one of a direct rollout, in seconds.
+const SHORT_BAKE: u32 = 30;
+/// The bake time with `waves`, in seconds.
+const LONG_BAKE: u32 = 300;
+/// How many nodes update together with `waves`.
+const AT_ONCE: u32 = 20;
+/// A node with a long poll fetches its release within this time, unless it is down.
+const LONG_POLL_FETCH: Duration = Duration::from_secs(10);
 /// Seconds allowed for a node in addition to its mail server's timeouts. The node's check may take half of this time.
 const NODE_TIMEOUT: u32 = 60;
 /// A node without a long poll polls within this time.
@@ -29,16 +38,29 @@ const MAX_TRAFFIC_INTERVAL: u32 = 30;
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Wave {
+    /// The first wave of the default plan. It has no nodes of its own, and so takes in one mail server.
+    First,
     /// A percentage of all counted nodes, in the order of their buckets.
     Percent(u8),
     /// The nodes whose names match these lowercase patterns, such as `test-*`.
     Group { name: String, patterns: Vec<String> },
 }
 
+/// Whether a change that is not urgent rolls out in waves. Without `waves`, that takes a mail server to go first.
+pub(super) fn has_waves(input: &PlannerInput<'_>, name: &str, state: &RolloutState) -> bool {
+    match &input.settings.rollout.of(name).waves {
+        Some(waves) => !waves.is_empty(),
+        None => input.has_safe_defaults && input.may_have_mail_server(name, state),
+    }
+}
+
 /// The waves of a rollout that starts now.
 pub(super) fn waves(settings: &Settings, subcluster: &str, is_direct: bool) -> Vec<Wave> {
-    let words = if is_direct { &[] } else { &settings.rollout.of(subcluster).waves[..] };
-    let mut waves: Vec<Wave> = words.iter().map(|word| Wave::new(settings, word)).collect();
+    let mut waves = match &settings.rollout.of(subcluster).waves {
+        _ if is_direct => Vec::new(),
+        Some(words) => words.iter().map(|word| Wave::new(settings, word)).collect(),
+        None => vec![Wave::First],
+    };
     // Otherwise the remaining nodes would get the release all at once, when no failure can stop it any longer.
     if waves.last() != Some(&Wave::Percent(100)) {
         waves.push(Wave::Percent(100));
@@ -48,7 +70,19 @@ pub(super) fn waves(settings: &Settings, subcluster: &str, is_direct: bool) -> V
 
 /// The bake time in seconds.
 pub(super) fn bake(settings: &RolloutSettings, is_direct: bool) -> u32 {
-    if is_direct { settings.bake.min(MAX_DIRECT_BAKE) } else { settings.bake }
+    let bake =
+        settings.bake.unwrap_or(if settings.waves.is_some() { LONG_BAKE } else { SHORT_BAKE });
+    if is_direct { bake.min(SHORT_BAKE) } else { bake }
+}
+
+/// How many nodes of a wave may update at the same time.
+pub(super) fn at_once(settings: &RolloutSettings) -> u32 {
+    settings.at_once.unwrap_or(if settings.waves.is_some() { AT_ONCE } else { u32::MAX })
+}
+
+/// How long a wave waits for a node to fetch the candidate.
+pub(super) fn fetch_timeout(updates: UpdateMethod) -> Duration {
+    if updates == UpdateMethod::Watch { LONG_POLL_FETCH } else { NEXT_POLL }
 }
 
 /// How long a node may take to load its assigned release, and how long it may be silent.
@@ -61,11 +95,17 @@ pub(super) fn timeout(settings: &Settings, subcluster: &str, updates: UpdateMeth
 
 /// How often nodes report their traffic during a rollout in waves, in seconds. `None` without gates. Many `nodes`
 /// report less often, so that they do not overload the servers.
-pub(super) fn traffic_interval(settings: &RolloutSettings, nodes: usize) -> Option<u32> {
-    let wanted =
-        (settings.bake / REPORTS_PER_BAKE).clamp(MIN_TRAFFIC_INTERVAL, MAX_TRAFFIC_INTERVAL);
+pub(super) fn traffic_interval(input: &PlannerInput<'_>, name: &str, nodes: usize) -> Option<u32> {
+    let settings = input.settings.rollout.of(name);
+    let wanted = (bake(settings, false) / REPORTS_PER_BAKE)
+        .clamp(MIN_TRAFFIC_INTERVAL, MAX_TRAFFIC_INTERVAL);
     let affordable = u32::try_from(nodes / MAX_TRAFFIC_RATE).unwrap_or(u32::MAX);
-    (settings.gates != GateMode::Off).then_some(wanted.max(affordable))
+    has_gates(settings, input.has_safe_defaults).then_some(wanted.max(affordable))
+}
+
+/// Whether rollouts in waves compare the nodes' traffic.
+pub fn has_gates(settings: &RolloutSettings, has_safe_defaults: bool) -> bool {
+    settings.gates.map_or(has_safe_defaults, |mode| mode != GateMode::Off)
 }
 
 /// The names of the groups that contain a node.
@@ -92,6 +132,7 @@ impl Wave {
     /// Whether a node can be in this wave. `node` must be lowercase.
     pub(super) fn admits(&self, node: &str) -> bool {
         match self {
+            Self::First => false,
             Self::Percent(_) => true,
             Self::Group { patterns, .. } => {
                 // Only an optimization, because every planning step asks this for every node: the literal start of a
@@ -113,6 +154,7 @@ impl Wave {
     /// The wave as it is written in the settings.
     pub(super) fn name(&self) -> String {
         match self {
+            Self::First => "first".to_owned(),
             Self::Percent(percent) => format!("{percent}%"),
             Self::Group { name, .. } => name.clone(),
         }

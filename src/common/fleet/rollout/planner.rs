@@ -14,7 +14,7 @@ use super::command::{self, CommandError, PlannerCommand};
 use super::epoch::{self, Epoch};
 use super::nodes::{NodeObservation, NodeTable};
 use super::progress::{Tally, Timers};
-use super::state::{RolloutState, RolloutStates, stable_global};
+use super::state::{Rollout, RolloutState, RolloutStates, stable_global};
 use super::windows::TimeZones;
 use super::{plan, queue, status, stops, waves};
 use crate::OFFLINE_AFTER;
@@ -37,6 +37,8 @@ pub struct PlannerInput<'a> {
     pub heads: &'a BTreeMap<String, NumberedCommit>,
     /// The settings of the `global` revision in `heads`.
     pub settings: &'a Settings,
+    /// Whether the default plan and the gates apply without settings. A member of format 1 could not continue them.
+    pub has_safe_defaults: bool,
     /// The time zones of the maintenance windows in `settings`.
     pub zones: &'a TimeZones,
     /// The nodes' reports.
@@ -59,6 +61,24 @@ impl PlannerInput<'_> {
     /// Whether a report may affect a rollout. Anybody with a password can forge one that has no key.
     pub(super) fn trusts(&self, node: &NodeObservation) -> bool {
         node.has_key || !self.requires_keys
+    }
+
+    /// Whether a node can confirm or fail a release at all.
+    pub(super) fn can_count(&self, node: &NodeObservation) -> bool {
+        self.trusts(node) && node.agent.updates != UpdateMethod::Manual
+    }
+
+    /// Whether a subcluster has a mail server that updates automatically, or a node that is unknown and may be one.
+    pub(super) fn may_have_mail_server(&self, name: &str, state: &RolloutState) -> bool {
+        self.nodes.of(name).any(|(_, node)| node.agent.has_mail_server && self.can_count(node))
+            || !self.has_asked_all_members
+            || self.has_unknown_nodes(name, state)
+    }
+
+    /// Whether registered nodes may still report, or may report to a member that is down.
+    pub(super) fn has_unknown_nodes(&self, name: &str, state: &RolloutState) -> bool {
+        self.expected_nodes(name, state) > 0
+            || !self.has_heard_all_members && self.unheard(name, state) > 0
     }
 
     /// `None` if the subcluster or `global` has no revision.
@@ -171,7 +191,7 @@ impl Planner {
     ) -> Result<PlannerStep, CommandError> {
         let mut draft = Draft::new(input);
         self.settle(&mut draft);
-        command::execute(&mut draft, command)?;
+        command::execute(&mut draft, &self.timers, command)?;
         self.settle(&mut draft);
         Ok(draft.finish())
     }
@@ -267,17 +287,18 @@ impl<'a> Draft<'a> {
     }
 }
 
-/// Whether any node's assignment differs, other than because the same rollout has reached it. A pause counts too, so
-/// that the nodes can reveal its loss.
+/// Whether any node's assignment differs, other than because the same rollout has reached it. A pause takes the
+/// candidate from nodes that have not fetched it, and so does a change of the first node.
 fn changes_assignments(before: &RolloutState, after: &RolloutState) -> bool {
-    let is_paused = |state: &RolloutState| {
-        state.rollout.as_ref().is_some_and(|rollout| rollout.paused_by.is_some())
+    let has_changed = |(before, after): (&Rollout, &Rollout)| {
+        before.is_direct != after.is_direct
+            || before.paused_by.is_none() && after.paused_by.is_some()
+            || !before.waves[0].added.is_subset(&after.waves[0].added)
     };
     before.stable_assignment() != after.stable_assignment()
         || before.candidate() != after.candidate()
-        || before.released() != after.released()
         || !before.held.keys().eq(after.held.keys())
-        || is_paused(after) && !is_paused(before)
+        || before.rollout.as_ref().zip(after.rollout.as_ref()).is_some_and(has_changed)
 }
 
 impl SubclusterDraft<'_> {

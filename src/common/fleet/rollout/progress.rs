@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use ecconfigd_api::{
-    FailedNode, NodeHealth, NodeSample, Obstacle, Release, Timestamp, UpdateMethod,
+    FailedNode, NodeHealth, NodeSample, Obstacle, Release, ReleaseId, Timestamp, UpdateMethod,
 };
 use ecconfigd_base::message::shorten;
+use ecconfigd_momentum::GLOBAL;
 
 use super::gates::GateAnalysis;
 use super::nodes::NodeObservation;
@@ -25,8 +26,8 @@ pub(super) struct Timers {
     pub(super) attempt: Option<(Release, bool, u32)>,
     /// When this leader began to watch that attempt.
     pub(super) since: Timestamp,
-    /// Since when each node that is updating has been, by bucket.
-    pub(super) updating: BTreeMap<u64, Timestamp>,
+    /// Since when each node that is updating has been, by bucket and [`NodeProgress::has_fetched`].
+    pub(super) updating: BTreeMap<(u64, bool), Timestamp>,
     /// Whether the last step found the rollout blocked, so that this is logged only once.
     pub(super) is_blocked: bool,
     pub(super) gates: GateAnalysis,
@@ -38,7 +39,7 @@ pub(super) enum Progress {
     Skipped,
     /// The node was unhealthy without the candidate. It counts once it runs that, but cannot fail.
     Unhealthy,
-    /// No wave has reached the node.
+    /// No wave has reached the node, or a pause holds it.
     Pending,
     /// The node is assigned the candidate, and has not loaded it.
     Updating,
@@ -60,6 +61,8 @@ pub(super) struct NodeProgress<'a> {
     /// The index of the wave that has reached the node.
     pub(super) wave: Option<usize>,
     pub(super) progress: Progress,
+    /// Whether the node may have loaded a pending change, so that its silence counts against the candidate.
+    pub(super) has_fetched: bool,
     /// When the node times out, if the rollout expects something from it.
     pub(super) deadline: Option<Timestamp>,
     /// Whether it may be a mail server that updates automatically, even if it does not count right now.
@@ -93,8 +96,9 @@ impl<'a> Tally<'a> {
         let mut nodes = observe(input, name, state, rollout);
         // A node keeps its time for as long as it is updating, or it would never reach its deadline.
         let updating = nodes.iter().filter(|node| node.progress == Progress::Updating);
-        let since = |bucket| timers.updating.get(&bucket).copied().unwrap_or(input.now);
-        timers.updating = updating.map(|node| (node.bucket, since(node.bucket))).collect();
+        let stages = updating.map(|node| (node.bucket, node.has_fetched));
+        let since = |stage| timers.updating.get(&stage).copied().unwrap_or(input.now);
+        timers.updating = stages.map(|stage| (stage, since(stage))).collect();
         apply_deadlines(&mut nodes, input, name, state, timers);
         timers.gates.update(input, name, state, &nodes);
         Some(Self { input, name, state, rollout, timers, nodes })
@@ -123,8 +127,8 @@ impl<'a> Tally<'a> {
     /// taken in the order of their buckets, which spreads a sample over all sites.
     pub(super) fn counted_by_wave(&self) -> Vec<NodeSample> {
         let update = |(index, wave): (usize, &StartedWave)| {
-            let counted =
-                self.nodes.iter().filter(|node| node.wave == Some(index) && node.is_counted());
+            let reached = self.nodes.iter().filter(|node| node.wave == Some(index));
+            let counted = reached.filter(|node| node.is_counted() && node.has_fetched);
             let mut names = BTreeSet::from_iter(wave.nodes.names.iter().map(String::as_str));
             names.retain(|name| !self.input.nodes.was_removed(name));
             for node in counted.clone() {
@@ -164,8 +168,10 @@ fn observe<'a>(
     let reported = input.nodes.of(name).map(|(bucket, report)| {
         let wave = rollout.wave_of(&report.node, bucket);
         let progress = match wave {
-            Some(wave) => progress_in_wave(input, state, rollout, wave, bucket, report),
-            None => progress_before_wave(input, state, report),
+            Some(wave) if !state.pause_holds(Some(&report.agent)) => {
+                progress_in_wave(input, state, rollout, wave, bucket, report)
+            }
+            _ => progress_before_wave(input, state, report),
         };
         NodeProgress {
             name: &report.node,
@@ -173,8 +179,10 @@ fn observe<'a>(
             report: Some(report),
             wave,
             progress,
+            // Nodes do not report their fetch in a direct rollout, where silence is no failure.
+            has_fetched: rollout.is_direct || may_have_fetched(input, name, state, report),
             deadline: None,
-            is_mail_server: report.agent.has_mail_server && can_count(input, report),
+            is_mail_server: report.agent.has_mail_server && input.can_count(report),
         }
     });
 
@@ -191,14 +199,31 @@ fn observe<'a>(
             report: None,
             wave: Some(index),
             progress: if state.is_held(node) { Progress::Skipped } else { Progress::Updating },
+            has_fetched: true,
             deadline: None,
             is_mail_server: true,
         });
     reported.chain(missing).collect()
 }
 
-fn can_count(input: &PlannerInput<'_>, report: &NodeObservation) -> bool {
-    input.trusts(report) && report.agent.updates != UpdateMethod::Manual
+/// See [`NodeProgress::has_fetched`]. A candidate that has since been replaced counts too, because it may be why the node
+/// has not fetched the present one. An older eccfg reports nothing before its trial.
+fn may_have_fetched(
+    input: &PlannerInput<'_>,
+    name: &str,
+    state: &RolloutState,
+    report: &NodeObservation,
+) -> bool {
+    let is_pending = |release: ReleaseId| {
+        [name, GLOBAL].into_iter().any(|name| {
+            let stable = state.stable.half(name);
+            let commit = release.half(name);
+            commit != stable.commit && input.log.revision(name, commit) > Some(stable.revision)
+        })
+    };
+    let candidate = state.candidate().map(|candidate| candidate.id());
+    let fetched = report.agent.fetched();
+    report.agent.has_fetched.is_none() || fetched == candidate || fetched.is_some_and(is_pending)
 }
 
 /// The progress of a node that no wave has reached.
@@ -208,7 +233,7 @@ pub(super) fn progress_before_wave(
     report: &NodeObservation,
 ) -> Progress {
     let is_offline = input.now.after(report.seen) > OFFLINE_AFTER;
-    if !can_count(input, report) || state.is_held(&report.node) || is_offline {
+    if !input.can_count(report) || state.is_held(&report.node) || is_offline {
         Progress::Skipped
     } else if report.agent.health == NodeHealth::Unhealthy {
         Progress::Unhealthy
@@ -229,7 +254,7 @@ fn progress_in_wave(
     // Measured at the start of the wave, so that a node that the candidate kills times out instead of dropping out. An
     // earlier leader's clock may have been ahead.
     let started = rollout.waves[wave].started.min(input.now);
-    if !can_count(input, report) || started.after(report.seen) > OFFLINE_AFTER {
+    if !input.can_count(report) || started.after(report.seen) > OFFLINE_AFTER {
         return Progress::Skipped;
     }
 
@@ -247,9 +272,7 @@ fn progress_in_wave(
         Some(Obstacle::Rejected) if agent.stable_works && !was_unhealthy => {
             return Progress::Failed;
         }
-        Some(Obstacle::Blocked) if can_time_out(state, rollout, &report.node, bucket) => {
-            return Progress::Failed;
-        }
+        // Conflicting edits and a full disk say nothing about the candidate.
         Some(_) => return Progress::Skipped,
         None => {}
     }
@@ -270,10 +293,13 @@ fn progress_in_wave(
     }
 }
 
-/// Whether a missed deadline, a conflict or a full disk is a failure of this node. Otherwise the node stops counting, so
-/// that one broken host never holds up a site that has not asked for waves.
-fn can_time_out(state: &RolloutState, rollout: &Rollout, node: &str, bucket: u64) -> bool {
-    !rollout.is_direct && !state.is_held(node) && !rollout.unhealthy.contains(&bucket)
+/// Whether a missed deadline is a failure of this node. Otherwise the node stops counting, so that a host that is down
+/// for another reason does not stop a good change.
+fn can_time_out(state: &RolloutState, rollout: &Rollout, node: &NodeProgress<'_>) -> bool {
+    !rollout.is_direct
+        && node.has_fetched
+        && !state.is_held(node.name)
+        && !rollout.unhealthy.contains(&node.bucket)
 }
 
 /// Fills in the deadlines, and changes the progress of the nodes that have missed theirs.
@@ -287,7 +313,9 @@ fn apply_deadlines(
     let Some(rollout) = &state.rollout else { return };
     for node in nodes {
         let since = match (node.progress, node.report) {
-            (Progress::Updating, _) => timers.updating.get(&node.bucket).copied(),
+            (Progress::Updating, _) => {
+                timers.updating.get(&(node.bucket, node.has_fetched)).copied()
+            }
             // A node that dies with the candidate must still fail. Silence before this leader's time does not count,
             // because the node may have had nobody to report to.
             (Progress::Baking | Progress::Confirmed, Some(report)) => {
@@ -297,7 +325,7 @@ fn apply_deadlines(
         };
         node.deadline = since.map(|since| since.plus(node.timeout(input, name)));
         if node.deadline.is_some_and(|deadline| input.now > deadline) {
-            let is_failure = can_time_out(state, rollout, node.name, node.bucket);
+            let is_failure = can_time_out(state, rollout, node);
             node.progress = if is_failure { Progress::TimedOut } else { Progress::Skipped };
         }
     }
@@ -328,6 +356,10 @@ impl NodeProgress<'_> {
 
     fn timeout(&self, input: &PlannerInput<'_>, subcluster: &str) -> Duration {
         let updates = self.report.map_or(UpdateMethod::Timer, |report| report.agent.updates);
-        plan::timeout(input.settings, subcluster, updates)
+        if self.has_fetched {
+            plan::timeout(input.settings, subcluster, updates)
+        } else {
+            plan::fetch_timeout(updates)
+        }
     }
 }

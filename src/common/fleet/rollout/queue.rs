@@ -10,13 +10,14 @@ use ecconfigd_api::{Release, RolloutOutcome, Timestamp, WaitReason};
 use ecconfigd_momentum::GLOBAL;
 
 use super::change::{self, CommittedChange, PendingChange};
+use super::plan::Wave;
 use super::planner::{PlannerInput, RolloutEvent, SubclusterDraft};
 use super::progress::{Tally, Timers};
 use super::state::{Rollout, RolloutState};
 use super::waves::{self, WaveDecision};
 use super::{plan, stops, windows};
 
-/// For how long commits can replace the candidate. Later ones wait, so that a busy job cannot prevent a result.
+/// For how long commits can replace the candidate, except in the default plan, which allows one bake time. Later ones wait, so that a busy job cannot prevent a result.
 const REPLACEABLE_FOR: Duration = Duration::from_secs(600);
 
 /// Moves a subcluster to its newest release, and applies the undos among the new changes. Returns whether one of those
@@ -103,9 +104,11 @@ fn apply_current_facts(draft: &mut SubclusterDraft<'_>, pending: &[PendingChange
     let is_direct = state.rollout.as_ref().map(|rollout| rollout.is_direct);
     // A new leader may not have the reports yet, but knows how many nodes have keys.
     let nodes = input.nodes.of(name).len().max(input.keys.get(name).copied().unwrap_or(0));
-    state.bake = plan::bake(settings, is_direct.unwrap_or(settings.waves.is_empty()));
+    let is_next_direct =
+        settings.waves.as_ref().map_or(!input.has_safe_defaults, |waves| waves.is_empty());
+    state.bake = plan::bake(settings, is_direct.unwrap_or(is_next_direct));
     state.traffic_interval =
-        plan::traffic_interval(settings, nodes).filter(|_| is_direct == Some(false));
+        plan::traffic_interval(input, name, nodes).filter(|_| is_direct == Some(false));
 
     let latest = state.candidate().unwrap_or(state.stable);
     state.has_queued = !input.log.pending(name, latest.id(), state.newest.id()).is_empty();
@@ -168,7 +171,7 @@ pub(super) fn next_rollout(
         return Some(true);
     }
 
-    let has_waves = !input.settings.rollout.of(name).waves.is_empty();
+    let has_waves = plan::has_waves(input, name, state);
     let is_replaceable = |rollout: &Rollout| {
         // Waves would take a direct candidate away from most nodes again.
         let is_behind_direct = rollout.is_direct && has_waves;
@@ -179,7 +182,7 @@ pub(super) fn next_rollout(
     may_start.then_some(!has_waves)
 }
 
-/// Whether every `pending` change is urgent, or is `released` to all nodes by the direct rollout in progress.
+/// Whether every `pending` change is urgent, or is `released` to all nodes by the rollout in progress.
 pub(super) fn is_urgent(pending: &[PendingChange], released: &[PendingChange]) -> bool {
     let mut new = pending.iter().filter(|change| !change.is_among(released)).peekable();
     // With nothing new, a commit has taken something back. If that is a whole change, the rest stays on the nodes.
@@ -200,10 +203,13 @@ pub(super) fn obstacle(
         Some(WaitReason::Freeze)
     } else if !windows::is_open(input, name) {
         Some(WaitReason::Window)
-    } else if settings.waves.is_empty() {
+    } else if !plan::has_waves(input, name, state) {
         None
     } else if !input.has_asked_all_members {
         Some(WaitReason::Leader)
+    } else if settings.waves.is_none() {
+        // Any known mail server can go first.
+        None
     } else {
         // They may be the canaries. And a wave that is sized from the few known nodes could include far more nodes
         // than its percentage, because it is a range of buckets.
@@ -217,28 +223,55 @@ pub(super) fn start(
     is_direct: bool,
     replaceable_until: Option<Timestamp>,
 ) {
-    let now = draft.input.now;
+    let SubclusterDraft { input, name, .. } = *draft;
+    let now = input.now;
     let candidate = draft.state.newest;
     let exposed = exposed_nodes(draft);
     let released = draft.pending(draft.state.released());
     let mut new = draft.pending(candidate).to_vec();
     new.retain(|change| !change.is_among(&released));
+    let first_wave = draft.state.rollout.as_ref().map(|rollout| rollout.waves[0].clone());
     draft.state.end_rollout(RolloutOutcome::Replaced, now);
+
+    let plan = plan::waves(input.settings, name, is_direct);
+    let has_default_plan = plan[0] == Wave::First;
     // Restarting all mail servers together interrupts the mail, which only an undo is worth.
-    draft.state.may_restart =
-        !is_direct || !new.is_empty() && new.iter().all(|change| change.is_undo);
+    draft.state.may_restart = if is_direct {
+        !new.is_empty() && new.iter().all(|change| change.is_undo)
+    } else {
+        !has_default_plan
+    };
+    // Nobody has accepted the effect of a commit that has arrived since.
+    let accepted = draft.state.accepted.take();
+    let is_accepted = accepted
+        .is_some_and(|accepted| input.log.pending(name, accepted.id(), candidate.id()).is_empty());
+    let replaceable_for = if is_accepted {
+        Duration::ZERO
+    } else if has_default_plan {
+        Duration::from_secs(plan::bake(input.settings.rollout.of(name), false).into())
+    } else {
+        REPLACEABLE_FOR
+    };
     draft.state.rollout = Some(Rollout {
         candidate,
         is_direct,
+        is_accepted,
         started: now,
-        replaceable_until: replaceable_until.unwrap_or(now.plus(REPLACEABLE_FOR)),
-        plan: plan::waves(draft.input.settings, draft.name, is_direct),
+        replaceable_until: replaceable_until.unwrap_or(now.plus(replaceable_for)),
+        plan,
         waves: Vec::new(),
         unhealthy: BTreeSet::new(),
         paused_by: None,
         verdicts: Vec::new(),
     });
     waves::start_next(draft);
+    // The nodes that the replaced rollout has taken in stay first, or each commit could take down another one.
+    if let Some(replaced) = first_wave.filter(|_| !is_direct) {
+        for node in replaced.added {
+            let is_offer = replaced.offered.contains(&node);
+            waves::take_in(draft, node, is_offer);
+        }
+    }
     // Otherwise the nodes that a change has taken down would leave the count with each commit or promotion.
     if let Some(rollout) = &mut draft.state.rollout {
         rollout.unhealthy.retain(|bucket| !exposed.contains(bucket));

@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ecconfigd_api::{
-    Assignment, GateVerdict, NodeHold, NodeSample, NumberedCommit, Release, RevisionRange,
-    RolloutOutcome, RolloutRecord, RolloutStop, Timestamp, WaveRecord, WaveVerdict,
+    AgentReport, Assignment, GateVerdict, NodeHold, NodeSample, NumberedCommit, Release,
+    RevisionRange, RolloutOutcome, RolloutRecord, RolloutStop, Timestamp, WaveRecord, WaveVerdict,
     WithdrawnRevisions,
 };
 use ecconfigd_git::protocol::Id;
@@ -68,6 +68,9 @@ pub struct RolloutState {
     pub(super) may_restart: bool,
     /// See [`Assignment::traffic_interval`].
     pub(super) traffic_interval: Option<u32>,
+    /// The release of an `eccfg rollout retry --accept`, until the next rollout starts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) accepted: Option<Release>,
     /// The held nodes, by lowercase name.
     pub(super) held: BTreeMap<String, NodeHold>,
     /// The last finished rollouts, newest first.
@@ -79,6 +82,9 @@ pub struct RolloutState {
 pub(super) struct Rollout {
     pub(super) candidate: Release,
     pub(super) is_direct: bool,
+    /// Whether a person has accepted the candidate's effect on mail, so that the probe and the gates only report.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_accepted: bool,
     pub(super) started: Timestamp,
     /// Until then a commit replaces the candidate in the first wave. The new rollout keeps this time.
     pub(super) replaceable_until: Timestamp,
@@ -103,7 +109,11 @@ pub(super) struct StartedWave {
     pub(super) reached: Option<u64>,
     /// The nodes from later waves that it has taken in, or that have joined it with `eccfg pull --now`.
     pub(super) added: BTreeSet<String>,
-    /// The reached nodes that count. Reports are not replicated, so a new leader learns from these names who is missing.
+    /// In [`Wave::First`], those of `added` that leave it again if another node fetches the candidate first.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) offered: BTreeSet<String>,
+    /// The nodes that count and have fetched the candidate. Reports are not replicated, so a new leader learns from these
+    /// names who is missing.
     pub(super) nodes: NodeSample,
 }
 
@@ -147,6 +157,7 @@ impl RolloutState {
             bake: 0,
             may_restart: false,
             traffic_interval: None,
+            accepted: None,
             held: BTreeMap::new(),
             history: Vec::new(),
         }
@@ -170,16 +181,40 @@ impl RolloutState {
     }
 
     /// The assignment of `node`, whose name must be lowercase. The caller adds the settings.
-    pub fn assignment(&self, node: &str) -> Assignment {
+    ///
+    /// `report` matters only during a pause. The state does not list the nodes that have fetched the candidate, because
+    /// it would grow with their number.
+    pub fn assignment(&self, node: &str, report: Option<&AgentReport>) -> Assignment {
         let mut assignment = Assignment { is_held: self.is_held(node), ..self.stable_assignment() };
-        if let Some(rollout) = self.rollout_of(node) {
+        if let Some(rollout) = self.rollout_of(node).filter(|_| !self.pause_holds(report)) {
             // Reaching a node does not change the stored generation, yet the node must be able to tell this assignment
             // from the earlier one, which a lagging server may still send.
             assignment.generation += 1;
             assignment.release = rollout.candidate;
             assignment.is_in_wave = !rollout.is_direct;
+            assignment.may_restart |=
+                rollout.has_default_plan() && rollout.waves[0].added.contains(node);
         }
         assignment
+    }
+
+    /// Whether a pause keeps the candidate from a node with this report.
+    pub(super) fn pause_holds(&self, report: Option<&AgentReport>) -> bool {
+        let paused = self.rollout.as_ref().filter(|rollout| rollout.paused_by.is_some());
+        let Some(rollout) = paused else { return false };
+        let Some(report) = report else { return true };
+        // A node that has kept the candidate so far would take an earlier generation for a restore.
+        let has_kept = report.handled.is_some_and(|handled| {
+            (handled.epoch, handled.generation) == (self.epoch.number, 2 * self.generation + 1)
+        });
+        !has_kept && report.fetched() != Some(rollout.candidate.id())
+    }
+
+    /// Whether a person has accepted the effect of this release on mail, for the rollout in progress.
+    pub fn is_accepted(&self, release: Release) -> bool {
+        self.rollout
+            .as_ref()
+            .is_some_and(|rollout| rollout.is_accepted && rollout.candidate == release)
     }
 
     /// The assignment of a node that is neither held nor reached.
@@ -208,7 +243,7 @@ impl RolloutState {
     }
 
     /// The rollout, if it has reached the node.
-    fn rollout_of(&self, node: &str) -> Option<&Rollout> {
+    pub(super) fn rollout_of(&self, node: &str) -> Option<&Rollout> {
         let rollout = self.rollout.as_ref()?;
         (rollout.is_direct || rollout.wave_of(node, bucket_of(node)).is_some()).then_some(rollout)
     }
@@ -227,10 +262,13 @@ impl RolloutState {
         self.rollout.as_ref().map(|rollout| rollout.candidate)
     }
 
-    /// The newest release that all nodes are assigned: the candidate of a direct rollout, or else the stable release.
+    /// The newest release that no node waits for: the candidate of a direct rollout or in the last wave of the default
+    /// plan, or else the stable release.
     pub fn released(&self) -> Release {
-        let direct = self.rollout.as_ref().filter(|rollout| rollout.is_direct);
-        direct.map_or(self.stable, |rollout| rollout.candidate)
+        let is_released = |rollout: &&Rollout| {
+            rollout.is_direct || rollout.has_default_plan() && rollout.current() > 0
+        };
+        self.rollout.as_ref().filter(is_released).map_or(self.stable, |rollout| rollout.candidate)
     }
 
     /// Whether time or a report can change the state.
@@ -346,6 +384,16 @@ impl Rollout {
             stopped_in: None,
             gates,
         }
+    }
+
+    /// Whether one mail server goes first, and then the rest.
+    pub(super) fn has_default_plan(&self) -> bool {
+        self.plan[0] == Wave::First
+    }
+
+    /// Whether the rollout is in the first wave of the default plan.
+    pub(super) fn is_at_first_node(&self) -> bool {
+        self.plan[self.current()] == Wave::First
     }
 
     /// The index of the wave that is in progress.

@@ -179,6 +179,17 @@ pub(super) fn retry(draft: &mut Draft<'_>, name: &str) {
     }
 }
 
+/// Like [`retry`]. Where the stop had an effect, the next rollout goes without the comparisons of the probe and the gates.
+pub(super) fn accept(draft: &mut Draft<'_>, name: &str) {
+    let retried = draft.states.get(name).map(stopped_ids).unwrap_or_default();
+    for state in draft.states.values_mut() {
+        if !stopped_ids(state).is_disjoint(&retried) {
+            state.accepted = Some(state.newest);
+        }
+    }
+    retry(draft, name);
+}
+
 /// The other subclusters in which a retry in this one releases changes. `global` is among them if a change to it
 /// is stopped here, so that the writers of one subcluster cannot end its stop.
 pub fn retried_subclusters(states: &RolloutStates, name: &str) -> Vec<String> {

@@ -8,15 +8,17 @@
 
 use std::collections::BTreeSet;
 
-use ecconfigd_api::{NodeHealth, NodeSample, RolloutOutcome, WaitReason, WaveVerdict};
+use ecconfigd_api::{
+    NodeHealth, NodeSample, RolloutOutcome, UpdateMethod, WaitReason, WaveVerdict,
+};
 
 use super::gates::{self, GateAction};
-use super::plan::{Wave, bucket_of};
+use super::plan::{self, Wave, bucket_of};
 use super::planner::{PlannerInput, RolloutEvent, SubclusterDraft};
 use super::progress::{NodeProgress, Progress, Tally, progress_before_wave};
 use super::state::{PAUSED_BY_GATES, RolloutState, StartedWave};
 use super::stops::{self, StopCause};
-use super::windows;
+use super::{first_node, windows};
 
 /// Maximum number of nodes that a wave takes in from later ones. Their names are part of the replicated state.
 pub(super) const MAX_ADDED: usize = 256;
@@ -33,6 +35,8 @@ pub(super) enum WaveDecision {
     Reach(u64),
     /// Add this mail server to the current wave.
     TakeIn(String),
+    /// Take these nodes out of the first wave, because another mail server has fetched the candidate first.
+    WithdrawOffers(Vec<String>),
     /// Store the gates' final verdict on the current wave.
     Record {
         verdict: WaveVerdict,
@@ -53,7 +57,7 @@ pub(super) fn stop_cause(tally: &Tally<'_>) -> Option<StopCause> {
         if !input.has_asked_all_members {
             return None;
         }
-        let others = tally.voters().filter(|node| node.has_confirmed() || node.is_awaited());
+        let others = tally.voters().filter(|node| node.is_counted() && !node.has_failed());
         others.count() + input.expected_nodes(name, tally.state)
     } else {
         input.settings.rollout.of(name).max_failed as usize
@@ -92,10 +96,8 @@ fn decide_direct(tally: &Tally<'_>) -> WaveDecision {
     let expected = input.expected_nodes(name, state);
     let confirmed = tally.voters().filter(|node| node.has_confirmed()).count();
     let others = tally.voters().filter(|node| node.is_awaited() || node.has_failed()).count();
-    // A node that reports to a member that is down may be a mail server.
-    let has_unknown_nodes =
-        expected > 0 || !input.has_heard_all_members && input.unheard(name, state) > 0;
-    let has_no_mail_server = tally.voters().next().is_none() && !has_unknown_nodes;
+    let has_no_mail_server =
+        tally.voters().next().is_none() && !input.has_unknown_nodes(name, state);
 
     if has_no_mail_server
         || confirmed >= others + expected && has_witness(tally, |node| node.has_confirmed())
@@ -115,10 +117,13 @@ fn decide_direct(tally: &Tally<'_>) -> WaveDecision {
 fn decide_wave(tally: &Tally<'_>) -> WaveDecision {
     let Tally { input, name, state, rollout, .. } = *tally;
     // There is nothing to protect, and an unused subcluster must not block every change to `global`.
-    if tally.nodes.is_empty() && !input.keys.contains_key(name) {
+    let is_unused = tally.nodes.is_empty() && !input.keys.contains_key(name);
+    if is_unused || rollout.is_at_first_node() && !has_mail_server(tally) {
         return WaveDecision::Complete;
     }
-    if input.expected_nodes(name, state) > 0 {
+    // The default plan needs only the nodes that have fetched the candidate, and the state names those.
+    let are_nodes_expected = input.expected_nodes(name, state) > 0;
+    if are_nodes_expected && !rollout.has_default_plan() {
         return WaveDecision::Wait(WaitReason::MissingNodes);
     }
     let gates = gates::action(tally);
@@ -139,14 +144,17 @@ fn decide_wave(tally: &Tally<'_>) -> WaveDecision {
         }
     };
     if !has_witness(tally, |node| node.is_awaited() || node.has_confirmed()) {
-        let unreached = witnesses(tally).into_iter().filter(|node| node.wave.is_none());
-        let usable = unreached.filter(|node| node.progress != Progress::Skipped);
-        return match usable.min_by_key(|node| node.progress == Progress::Unhealthy) {
+        return match next_witness(tally) {
             Some(node) if wave.added.len() < MAX_ADDED => {
-                in_window(WaveDecision::TakeIn(node.name.to_owned()))
+                in_window(WaveDecision::TakeIn(node.to_owned()))
             }
+            None if are_nodes_expected => WaveDecision::Wait(WaitReason::MissingNodes),
             _ => WaveDecision::Wait(WaitReason::MailServer),
         };
+    }
+    let overtaken = first_node::overtaken(tally);
+    if !overtaken.is_empty() {
+        return WaveDecision::WithdrawOffers(overtaken);
     }
     if let Some(reason) = wait_for_nodes(tally) {
         return WaveDecision::Wait(reason);
@@ -157,6 +165,25 @@ fn decide_wave(tally: &Tally<'_>) -> WaveDecision {
         _ if rollout.waves.len() == rollout.plan.len() => WaveDecision::Complete,
         _ => in_window(WaveDecision::StartNextWave),
     }
+}
+
+fn has_mail_server(tally: &Tally<'_>) -> bool {
+    tally.nodes.iter().any(|node| node.is_mail_server)
+        || tally.input.has_unknown_nodes(tally.name, tally.state)
+}
+
+/// The mail server that a wave without a usable one takes in: preferably one whose failure would count, and that fetches
+/// at once.
+fn next_witness<'a>(tally: &Tally<'a>) -> Option<&'a str> {
+    let unreached = witnesses(tally).into_iter().filter(|node| node.wave.is_none());
+    let usable = unreached.filter(|node| node.progress != Progress::Skipped);
+    let best = usable.min_by_key(|node| {
+        let drawbacks = node.report.map(|report| {
+            (!report.agent.stable_works, report.agent.updates != UpdateMethod::Watch)
+        });
+        (node.progress == Progress::Unhealthy, drawbacks)
+    });
+    best.map(|node| node.name)
 }
 
 /// What the nodes that have yet to confirm are doing. `None` if there are none.
@@ -185,7 +212,10 @@ pub(super) fn witnesses<'a, 'b>(tally: &'b Tally<'a>) -> Vec<&'b NodeProgress<'a
 }
 
 /// Whether one of the [`witnesses`] meets a condition.
-fn has_witness(tally: &Tally<'_>, condition: fn(&NodeProgress<'_>) -> bool) -> bool {
+pub(super) fn has_witness(
+    tally: &Tally<'_>,
+    condition: impl Fn(&NodeProgress<'_>) -> bool + Copy,
+) -> bool {
     let mut mail_servers = tally.nodes.iter().filter(|node| node.is_mail_server);
     // Finding the readers evaluates both releases, which would delay every commit. It is needed only to tell mail
     // servers apart.
@@ -195,7 +225,7 @@ fn has_witness(tally: &Tally<'_>, condition: fn(&NodeProgress<'_>) -> bool) -> b
 
 /// Raises the last bucket that the current wave has reached, up to its `limit`.
 fn reach_more_nodes(tally: &Tally<'_>, limit: u64) -> WaveDecision {
-    let at_once = tally.input.settings.rollout.of(tally.name).at_once;
+    let at_once = plan::at_once(tally.input.settings.rollout.of(tally.name));
     let updating = tally.nodes.iter().filter(|node| node.progress == Progress::Updating).count();
     let free_slots = (at_once as usize).saturating_sub(updating);
     let planned = &tally.rollout.plan[tally.rollout.current()];
@@ -222,7 +252,12 @@ pub(super) fn apply(draft: &mut SubclusterDraft<'_>, decision: WaveDecision) -> 
         WaveDecision::Wait(_) => return false,
         WaveDecision::Stop(cause) => stops::stop_rollout(draft, cause),
         WaveDecision::Reach(bucket) => rollout.current_wave().reached = Some(bucket),
-        WaveDecision::TakeIn(node) => take_in(draft, node),
+        WaveDecision::TakeIn(node) => take_in(draft, node, true),
+        WaveDecision::WithdrawOffers(nodes) => {
+            let wave = rollout.current_wave();
+            wave.added.retain(|node| !nodes.contains(node));
+            wave.offered.retain(|node| !nodes.contains(node));
+        }
         WaveDecision::StartNextWave => start_next(draft),
         WaveDecision::Record { verdict, pauses } => {
             rollout.record_verdict(verdict.clone());
@@ -242,14 +277,20 @@ pub(super) fn apply(draft: &mut SubclusterDraft<'_>, decision: WaveDecision) -> 
     true
 }
 
-/// Adds a node from a later wave to the current one.
-pub(super) fn take_in(draft: &mut SubclusterDraft<'_>, node: String) {
+/// Adds a node from a later wave to the current one. It `is_offer` unless the node has asked for it.
+pub(super) fn take_in(draft: &mut SubclusterDraft<'_>, node: String, is_offer: bool) {
     let Some(rollout) = &mut draft.state.rollout else { return };
     let report = draft.input.nodes.get(&node);
     if report.is_some_and(|report| report.agent.health == NodeHealth::Unhealthy) {
         rollout.unhealthy.insert(bucket_of(&node));
     }
-    rollout.current_wave().added.insert(node);
+    let is_offer = is_offer && rollout.is_at_first_node();
+    let wave = rollout.current_wave();
+    wave.added.insert(node);
+    // An offer means that no node of the wave can use the place, even one that has asked for it.
+    if is_offer {
+        wave.offered.clone_from(&wave.added);
+    }
 }
 
 /// Starts the next wave of the plan, and notes which of its nodes are already unhealthy.
@@ -275,6 +316,7 @@ pub(super) fn start_next(draft: &mut SubclusterDraft<'_>) {
         limit,
         reached: rollout.is_direct.then_some(limit),
         added: BTreeSet::new(),
+        offered: BTreeSet::new(),
         nodes: NodeSample::default(),
     });
     if !rollout.is_direct {

@@ -58,14 +58,14 @@ pub fn disabled(
             format!("remove `off` from `validation` in {SETTINGS_FILE}"),
         );
     }
-    if rollout.waves.is_empty() {
+    if rollout.waves.as_ref().is_some_and(|waves| waves.is_empty()) {
         add(
             "waves",
             "every change reaches all nodes at once",
             format!("set `waves` in {SETTINGS_FILE}"),
         );
     }
-    if rollout.waves.is_empty() || rollout.gates != GateMode::Enforce {
+    if rollout.gates.is_some_and(|mode| mode != GateMode::Enforce) {
         let fix = format!("set `gates = enforce` along with `waves` in {SETTINGS_FILE}");
         add("gates", "more deferred or rejected mail does not stop a rollout", fix);
     }

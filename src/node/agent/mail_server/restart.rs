@@ -1,7 +1,7 @@
 //! Some changes take effect only after a restart of the mail server. An update warns about them, and the node reports
 //! them until the restart. In a rollout, a node with `ECCFG_RESTART` restarts the mail server itself.
 
-use ecconfigd_api::ReleaseId;
+use ecconfigd_api::{Release, ReleaseId};
 use ecconfigd_base::print::printable;
 use ecconfigd_base::time::timed;
 use ecconfigd_git::protocol::Id;
@@ -37,6 +37,9 @@ pub struct PendingRestart {
     directory: Option<String>,
     /// When the files were swapped.
     since: Moment,
+    /// The last release whose load has needed a restart.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub needed_by: Option<Release>,
 }
 
 /// Updates the `pending` restart for a load that goes from the release `before` to `after`. Must be called before
@@ -162,6 +165,7 @@ impl PendingRestart {
             options: changed.clone(),
             directory: new_directory.clone(),
             since: Moment::now(),
+            needed_by: pending.as_ref().and_then(|earlier| earlier.needed_by),
         };
         // The mail server still has the options of an earlier record. Those that were changed back drop out.
         if let Some(earlier) = pending.as_ref() {

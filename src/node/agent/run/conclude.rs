@@ -41,7 +41,7 @@ impl Run<'_> {
             self.events.has_acted = true;
         }
         if is_update {
-            // Another server may succeed, so that is no failure of the node, which would stop a wave.
+            // Another server may succeed, so that is no failure of the node, for which a wave would skip it.
             let error = result.as_ref().err().filter(|error| !error.is_server_specific());
             record_failure(&mut self.state, error);
         }
@@ -141,7 +141,7 @@ impl Run<'_> {
             );
         }
         // An automatic update stays silent, because the timer would print this every minute.
-        if !self.update.mode.is_automatic && self.remote.is_some() && !self.events.has_acted {
+        if self.update.shows_unchanged() && self.remote.is_some() && !self.events.has_acted {
             if self.memory.is_assigned(self.memory.current()) || assignment.is_held {
                 context.emit(AgentEvent::AtRevisions(&heads_at(
                     self.working_copy,

@@ -79,6 +79,9 @@ impl Run<'_> {
             before.current().release.id(),
             tree.release.id(),
         );
+        if let Some(pending) = self.state.restart.as_mut().filter(|_| needs_restart) {
+            pending.needed_by = Some(tree.release);
+        }
         let copy =
             before.snapshots().find(|(other, _)| other.is_same(tree)).map(|(_, copy)| TreeId(copy));
         // Queued before the state is stored, because the next run cannot tell what an interrupted one has changed.
@@ -184,8 +187,7 @@ impl Run<'_> {
         release: ReleaseId,
         check: Option<&TreeCheck<'_>>,
     ) -> Result<Result<UpdatedFiles, TreeRejection>, Error> {
-        let is_in_wave = self.memory.assignment().is_in_wave;
-        check_out(self.update, self.working_copy, self.lock, release, check, is_in_wave)
+        check_out(self.update, self.working_copy, self.lock, release, check)
     }
 
     /// Rejects a release that has failed the check, unless something else is at fault.

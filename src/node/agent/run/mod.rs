@@ -19,7 +19,7 @@ use std::env;
 use std::path::PathBuf;
 
 use ecconfigd_api::{Assignment, FailureStage, NodeFailure, NodeHealth, Release};
-use ecconfigd_client::Remote;
+use ecconfigd_client::{Remote, WaveEntry};
 use ecconfigd_fleet::node::{
     AssignedFiles, BuildAbility, MailServerControl, NodeAction, NodeFacts, NodeMemory, NodeTree,
 };
@@ -35,7 +35,7 @@ use crate::mail_server::confirm::MailServer;
 use crate::mail_server::{loaded, reload};
 use crate::monitor::HealthCheck;
 use crate::node::moment;
-use crate::report::{record_failure, report_status};
+use crate::report::{record_failure, report_status, send_report};
 use crate::state::AgentState;
 use crate::update::{Update, UpdateResult};
 use crate::{AgentEvent, Error};
@@ -96,8 +96,9 @@ struct RunEvents {
     has_installed: bool,
     /// Whether that has changed an option that a reload does not apply.
     needs_restart: bool,
-    /// Whether a trial has run since the assignment arrived. Its rollout may have stopped meanwhile.
-    is_assignment_stale: bool,
+    /// Whether the node has to poll again before it tries new files. After a trial, the rollout may have stopped. And
+    /// the servers must know that a node has fetched a candidate, or they would take its death for an unrelated outage.
+    needs_poll: bool,
     has_replaced_tree: bool,
     /// The first release that was rejected, and why. Unlike the stored cause, this has the complete output.
     rejected: Option<(NodeTree, NodeFailure)>,
@@ -144,6 +145,7 @@ pub fn execute(
     if let Some(ServerContact { remote, response, is_trusted }) = server {
         run.remote = Some(remote);
         run.accept(response, is_trusted)?;
+        run.events.needs_poll = response.assignment.is_in_wave;
     }
     if commands.is_err() {
         // The assignment is stored with the error, so that the rollout does not wait for this node.
@@ -192,7 +194,7 @@ impl Run<'_> {
             self.memory.stop_waiting();
         }
 
-        self.events.is_assignment_stale = false;
+        self.events.needs_poll = false;
         let is_first_trial = mode.strategy == MergeStrategy::Abort && !self.events.has_installed;
         self.build =
             if is_first_trial { BuildAbility::Possible } else { BuildAbility::OnlyWithRelease };
@@ -260,14 +262,7 @@ impl Run<'_> {
         if plan.conflicts.is_empty() {
             return Ok(());
         }
-        let is_in_wave = self.memory.assignment().is_in_wave;
-        Err(conflict_error(
-            self.update.context,
-            self.working_copy,
-            release,
-            &plan.conflicts,
-            is_in_wave,
-        ))
+        Err(conflict_error(self.update.context, self.working_copy, release, &plan.conflicts))
     }
 
     /// Records why the node cannot build the assigned release. It can still revert to snapshots.
@@ -317,7 +312,7 @@ impl Run<'_> {
                 NodeAction::Nothing => break,
                 NodeAction::Wait => return self.conclude(UpdateResult::Waiting),
                 NodeAction::Try(tree)
-                    if self.events.is_assignment_stale && !self.memory.has_snapshot(tree) =>
+                    if self.events.needs_poll && !self.memory.has_snapshot(tree) =>
                 {
                     self.poll_again();
                     Ok(())
@@ -343,16 +338,21 @@ impl Run<'_> {
         self.conclude(UpdateResult::UpToDate)
     }
 
-    /// Gets the assignment again, so that the node does not load a release that was stopped during a trial.
+    /// Reports what the node is about to try, and gets the assignment again. See [`RunEvents::needs_poll`].
     fn poll_again(&mut self) {
-        self.events.is_assignment_stale = false;
+        self.events.needs_poll = false;
         self.build = BuildAbility::Impossible;
+        // The report would otherwise show the obstacle of an earlier update.
+        record_failure(&mut self.state, None);
+        let context = self.update.context;
         let mut poll = || {
             self.store()?;
             let Some(remote) = self.remote.as_deref_mut() else { return Ok(()) };
-            let heads = newest_heads(self.update.context, remote, self.working_copy, false)?;
-            let response =
-                ServerAssignment::new(self.update.context, remote, self.working_copy, &heads)?;
+            if !context.host.has_node_login() {
+                send_report(context, remote, self.working_copy, false);
+            }
+            let heads = newest_heads(context, remote, self.working_copy, WaveEntry::Planned)?;
+            let response = ServerAssignment::new(context, remote, self.working_copy, &heads)?;
             self.accept(&response, false)
         };
         if let Err(error) = poll() {

@@ -49,7 +49,7 @@ impl Run<'_> {
         let result = self.load(mail_server, trial, restarts, baseline.as_ref());
         let outcome = result.as_ref().err().map_or(TrialOutcome::Passed, |failure| failure.outcome);
         self.memory.end_trial(trial, outcome, &self.facts(), moment::since_boot());
-        self.events.is_assignment_stale = true;
+        self.events.needs_poll = true;
         self.state.probe_guard = baseline.filter(|_| result.is_ok()).map(|mut baseline| {
             follow_installed_listeners(self.update.context, &mut baseline);
             Box::new(baseline)

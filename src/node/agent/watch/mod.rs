@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 
 use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_client as client;
-use ecconfigd_client::{HeadsResponse, Remote, SubclusterHead};
+use ecconfigd_client::{HeadsResponse, Remote, SubclusterHead, WaveEntry};
 use ecconfigd_fleet::probe::ROUND_INTERVAL;
 use ecconfigd_momentum::Address;
 use ecconfigd_worktree as worktree;
@@ -66,7 +66,7 @@ const MODE: UpdateMode = UpdateMode {
     strategy: MergeStrategy::Abort,
     allows_older: false,
     retries_rejected: false,
-    joins_wave: false,
+    entry: WaveEntry::Planned,
 };
 
 /// Creates the host for one of the threads of [`watch`].
@@ -323,7 +323,7 @@ impl Watch<'_> {
         if self.announcement.is_none() {
             self.announcement = announce_watch(self.context);
         }
-        let response = poll_heads(self.context, remote, working_copy, etag, wait, MODE.joins_wave)?;
+        let response = poll_heads(self.context, remote, working_copy, etag, wait, MODE.entry)?;
         let origin = working_copy.origin()?;
         if self.origin.as_ref() != Some(&origin) {
             return Err(Error::refused(

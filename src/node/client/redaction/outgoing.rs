@@ -39,6 +39,7 @@ impl RedactedReport {
             // These have no text.
             instance: _,
             health_age: _,
+            restart_for: _,
             agent: _,
         } = &mut report;
         let lines = [error, restart, edited, differs, probe, warning, set_aside];

@@ -1,9 +1,12 @@
 //! `eccfg pull`: updates the working copy to the newest revision.
 
-use ecconfigd_agent::{UpdateMode, preview_pull, pull};
+use std::time::Duration;
+
+use ecconfigd_agent::{PullEnd, UpdateMode, preview_pull, pull_through_rollout};
 use ecconfigd_api::output::FilesResult;
 use ecconfigd_base::message::Message;
 use ecconfigd_base::print::printable_truncated_list;
+use ecconfigd_client::WaveEntry;
 use ecconfigd_worktree::{FileStatus, MergeStrategy};
 
 use crate::Error;
@@ -13,6 +16,8 @@ use crate::session::Session;
 
 /// Maximum number of missing files that the warning lists.
 const MAX_LISTED: usize = 3;
+/// How long a pull waits for the first node in addition to the bake time. It covers the deadlines of a node on a timer.
+const VERDICT_TIMEOUT: Duration = Duration::from_secs(600);
 
 pub fn run(
     session: &Session,
@@ -51,9 +56,23 @@ pub fn run(
         strategy,
         allows_older: options.allow_older,
         retries_rejected: options.retry,
-        joins_wave: options.now,
+        entry: match options {
+            PullOptions { now: true, .. } => WaveEntry::Now,
+            PullOptions { auto: true, .. } => WaveEntry::Planned,
+            _ => WaveEntry::Manual,
+        },
     };
-    session.with_agent(result, |agent| pull(agent, mode))?;
+    match session.with_agent(result, |agent| pull_through_rollout(agent, mode, VERDICT_TIMEOUT))? {
+        PullEnd::Done => {}
+        // The pull has printed the hint.
+        PullEnd::Stopped => return Err(Error::refused("the rollout has stopped", [])),
+        PullEnd::TimedOut => {
+            return Err(Error::refused(
+                "timed out waiting for the first mail server",
+                ["to see why, run `eccfg rollout status`"],
+            ));
+        }
+    }
     // Only on a terminal: scripts depend on the original's output.
     if !session.output.can_prompt() {
         return Ok(());

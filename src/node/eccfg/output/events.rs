@@ -5,6 +5,7 @@ use ecconfigd_api::output::{ChangeFlag, FilesResult};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::print::{printable, printable_truncated_list};
+use ecconfigd_base::time::duration;
 use ecconfigd_momentum::assumptions::{
     ANNOUNCE_REQUEST, BROADCAST_REQUEST, CONSOLE_PROGRAM, CONSOLE_SOCKET, RELOAD_SUCCEEDED,
     STATS_PATH, STATS_SCRIPT, SUMMARY_WARNING,
@@ -43,6 +44,17 @@ pub fn print_event(
                  stopped"
             ))
             .hint(format!("to see why, run `eccfg rollout status --subcluster {own}`")),
+        ),
+        AgentEvent::AwaitingVerdict { is_first: true, bake } => output.info(format_args!(
+            "This node goes first. Checking its mail server for {}.",
+            duration(bake.into())
+        )),
+        AgentEvent::AwaitingVerdict { is_first: false, .. } => output.info(
+            "Waiting for another mail server to try the change first (`eccfg pull --now` does not wait).",
+        ),
+        AgentEvent::RolloutWaits => output.warn(
+            Message::new("the rollout of the latest revision is not advancing")
+                .hint("to see what it waits for, run `eccfg rollout status`"),
         ),
         AgentEvent::TemplatesNotLoaded => output.warn(
             Message::new("this node keeps its files, because it is assigned only the sample configuration")

@@ -5,21 +5,25 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ecconfigd_api::{NumberedCommit, Release, ReleaseId, Timestamp, WaitReason, WindowStatus};
+use ecconfigd_api::{
+    NodeReport, NumberedCommit, Release, ReleaseId, Timestamp, UpdateMethod, WaitReason,
+    WindowStatus,
+};
 use ecconfigd_changes::secrets::changed_plaintexts;
 use ecconfigd_changes::{active_settings, settings_at};
 use ecconfigd_fleet::rollout::{
-    ChangeLog, ChangeOptions, ChangePart, CommittedChange, NodeTable, Outlook, PendingChange,
-    PlannerInput, RolloutState, outlook, window_status,
+    ChangeLog, ChangeOptions, ChangePart, CommittedChange, NodeObservation, NodeTable, Outlook,
+    PendingChange, PlannerInput, RolloutState, outlook, window_status,
 };
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::{Quarantine, Subcluster};
 use ecconfigd_settings::Settings;
+use tokio::runtime::Handle;
 
 use super::change_log::{ComparisonCache, RecordedChanges};
 use super::notice::RolloutNotice;
-use super::view::{SubclusterRollout, planned, reached_by, time_zones};
+use super::view::{SubclusterRollout, has_safe_defaults, planned, reached_by, time_zones};
 use crate::{App, Caller, Error, node_reports, secrets};
 
 /// What becomes of a change in one subcluster.
@@ -212,10 +216,11 @@ impl Question<'_> {
                 (GLOBAL.to_owned(), newest.global),
             ]),
             settings,
+            has_safe_defaults: has_safe_defaults(app),
             zones,
-            nodes: &NodeTable::default(),
+            nodes: &one_mail_server(app, name, now),
             has_asked_all_members: false,
-            has_heard_all_members: false,
+            has_heard_all_members: true,
             keys: &BTreeMap::new(),
             requires_keys: false,
             key_of: &|_, _| None,
@@ -232,6 +237,24 @@ impl Question<'_> {
             is_frozen_everywhere: settings.rollout.of(GLOBAL).is_frozen,
         })
     }
+}
+
+/// A table with one mail server of a subcluster that can go first, if there is one.
+fn one_mail_server(app: &App, name: &str, now: Timestamp) -> NodeTable {
+    let requires_keys = app.log.state().node_keys.valid().next().is_some();
+    let all = Handle::current().block_on(app.nodes.recent());
+    let found = all.reports.iter().find(|received| {
+        let NodeReport { subcluster, agent, .. } = &received.report;
+        subcluster == name
+            && agent.has_mail_server
+            && agent.updates != UpdateMethod::Manual
+            && (received.has_key() || !requires_keys)
+    });
+    let mut table = NodeTable::default();
+    if let Some(received) = found {
+        table.record(NodeObservation::new(&received.report, now, received.has_key()));
+    }
+    table
 }
 
 /// The recorded changes of a subcluster and of `global`, followed by an assumed one.

@@ -57,7 +57,8 @@ pub(crate) use self::step::went_back;
 pub(crate) use self::submission::prepare_for_change;
 pub(crate) use self::view::reached_by;
 pub use self::view::{
-    SubclusterRollout, await_new_epoch, history, local_status, local_statuses, planned, state_of,
+    SubclusterRollout, await_new_epoch, history, local_status, local_statuses, planned, pull_wait,
+    state_of,
 };
 
 /// After this time without a response from the leader, the status has no nodes and deadlines.
@@ -142,7 +143,7 @@ pub async fn execute(
 pub async fn join(app: &App, caller: &Caller, subcluster: &str, node: &str) -> Result<(), Error> {
     planned(app, subcluster).await;
     let is_waiting = state_of(app, subcluster).is_some_and(|state| {
-        state.candidate().is_some_and(|candidate| candidate != state.assignment(node).release)
+        state.candidate().is_some_and(|candidate| candidate != state.assignment(node, None).release)
     });
     if !is_waiting || !node_identity::speaks_for(app, caller, subcluster, node) {
         return Ok(());
@@ -151,6 +152,21 @@ pub async fn join(app: &App, caller: &Caller, subcluster: &str, node: &str) -> R
     let event = AuditEvent::in_subcluster(AuditAction::Rollout, subcluster, record);
     let command = PlannerCommand::Join { subcluster: subcluster.to_owned(), node: node.to_owned() };
     send(app, caller.submission().with(event), command, subcluster).await
+}
+
+/// Lets a node with a manual pull go first, if the default plan allows that. Its name must be lowercase.
+pub async fn offer_first_place(app: &App, caller: &Caller, subcluster: &str, node: &str) {
+    let may_go_first = state_of(app, subcluster).is_some_and(|state| state.may_admit_pull(node));
+    if !may_go_first || !node_identity::speaks_for(app, caller, subcluster, node) {
+        return;
+    }
+    let record = format!("added node {node} to the first wave of {subcluster}");
+    let event = AuditEvent::in_subcluster(AuditAction::Rollout, subcluster, record);
+    let command = PlannerCommand::Pull { subcluster: subcluster.to_owned(), node: node.to_owned() };
+    // The node then waits for its wave, whatever the reason.
+    if let Err(error) = send(app, caller.submission().with(event), command, subcluster).await {
+        tracing::debug!("node {node} does not go first: {error}");
+    }
 }
 
 /// Has the leader execute a command. Returns when this member has applied the result.
@@ -182,11 +198,22 @@ async fn prepare(
     subcluster: &str,
     request: RolloutRequest,
 ) -> Result<(String, PlannerCommand), Error> {
-    let RolloutRequest { command: action, release, stop_time, node, reason, expires_in } = request;
+    let RolloutRequest { command: action, release, stop_time, accept, node, reason, expires_in } =
+        request;
     let missing =
         |what| Error::BadRequest(format!("{} requires {what}", <&str>::from(action)).into());
     let node = node.map(|node| node.to_ascii_lowercase()).ok_or_else(|| missing("a node name"));
     let by = caller.label();
+    if accept && action != RolloutAction::Retry {
+        return Err(Error::BadRequest("accept applies only to retry".into()));
+    }
+    // An older leader would drop the field, and retry with the comparisons.
+    if accept && !app.log.state().has_safe_defaults() {
+        return Err(Error::Unavailable(
+            Message::new("cannot accept a change until all members are upgraded")
+                .hint("to see their versions, run `ecconfigd members` on a server"),
+        ));
+    }
     match action {
         RolloutAction::Pause
         | RolloutAction::Resume
@@ -194,9 +221,20 @@ async fn prepare(
         | RolloutAction::Promote
         | RolloutAction::Retry => {
             let release = release.ok_or_else(|| missing("the release that the status shows"))?;
-            let record = describe_action(action, subcluster);
+            let mut record = describe_action(action, subcluster);
+            if accept {
+                record += ", accepting its effect on mail";
+            }
             let subcluster = subcluster.to_owned();
-            Ok((record, PlannerCommand::Control { subcluster, action, release, stop_time, by }))
+            let command = PlannerCommand::Control {
+                subcluster,
+                action,
+                release,
+                stop_time,
+                accepts: accept,
+                by,
+            };
+            Ok((record, command))
         }
         RolloutAction::Hold => {
             let node = node?;
@@ -274,7 +312,9 @@ fn directed_by(app: &App, command: &PlannerCommand) -> Vec<String> {
             directed_by_action(app, subcluster, *action)
         }
         PlannerCommand::Hold { subcluster, .. } => vec![subcluster.clone()],
-        PlannerCommand::Join { .. } | PlannerCommand::Plan => Vec::new(),
+        PlannerCommand::Join { .. } | PlannerCommand::Pull { .. } | PlannerCommand::Plan => {
+            Vec::new()
+        }
         PlannerCommand::Unhold { node } => held_in(app, node),
     }
 }
@@ -361,6 +401,9 @@ fn rejection(error: CommandError, subcluster: &str) -> Error {
         ) => format!(
             "to undo the latest change on all nodes, run `eccfg undo --subcluster {subcluster}`"
         ),
+        CommandError::NothingToAccept => {
+            format!("to retry it as it is, run `eccfg rollout retry --subcluster {subcluster}`")
+        }
         CommandError::Global => {
             "to see which subclusters are affected, run `eccfg rollout --subcluster global`"
                 .to_owned()

@@ -228,6 +228,7 @@ impl LeaderState {
             states: &states,
             heads: &self.heads,
             settings,
+            has_safe_defaults: view::has_safe_defaults(app),
             zones: &zones,
             nodes: &self.reports.nodes,
             has_asked_all_members: self.reports.has_asked(&members),
@@ -386,7 +387,7 @@ fn log_event(name: &str, event: &RolloutEvent) {
                  for details, run `eccfg rollout status --subcluster {name}`",
             );
         }
-        // Every commit of a site without waves ends this way, and has been logged already.
+        // Every commit of a site with `waves = ( )` ends this way, and has been logged already.
         RolloutEvent::Stable { release, is_direct: true } => {
             let (revision, release) = describe(release);
             tracing::debug!(

@@ -1,21 +1,22 @@
 //! What any member can derive from its own copy of the replicated state. Only `time_zones` blocks.
 
 use std::collections::BTreeMap;
-use std::slice;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
+use std::{env, slice};
 
 use ecconfigd_api::{
-    AssignedSettings, Assignment, NodeReport, NumberedCommit, Release, RolloutRecord, RolloutStatus,
+    AgentReport, AssignedSettings, Assignment, NodeReport, NumberedCommit, PullWait, Release,
+    RolloutRecord, RolloutStatus,
 };
 use ecconfigd_base::time::time_zone;
 use ecconfigd_fleet::probe;
 use ecconfigd_fleet::rollout::{
-    RolloutState, RolloutStates, TimeZones, replicated_status, stable_global,
+    RolloutState, RolloutStates, TimeZones, has_gates, replicated_status, stable_global,
 };
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::Snapshot;
-use ecconfigd_settings::{GateMode, Settings};
+use ecconfigd_settings::Settings;
 use tokio::time::timeout;
 
 use crate::app::App;
@@ -73,7 +74,7 @@ impl SubclusterRollout {
             is_stored: own.overrides.rollout.is_some(),
             log_epoch: epoch,
             settings: AssignedSettings {
-                has_gates: settings.rollout.of(subcluster).gates != GateMode::Off,
+                has_gates: has_gates(settings.rollout.of(subcluster), has_safe_defaults(app)),
                 confirm: nodes.confirm,
                 probe: probe::rules_for(settings, subcluster).map(Box::new),
                 restore_after: nodes.restore_delay(),
@@ -83,9 +84,12 @@ impl SubclusterRollout {
 
     /// The release that a node of this subcluster should run. Its name must be lowercase. `None` after a restore, until
     /// the planner has stopped what the backup was rolling out.
-    pub fn assignment(&self, node: &str) -> Option<Assignment> {
-        let assignment = self.state.assignment(node);
-        let settings = Some(self.settings.clone());
+    pub fn assignment(&self, node: &str, report: Option<&AgentReport>) -> Option<Assignment> {
+        let assignment = self.state.assignment(node, report);
+        let mut settings = self.settings.clone();
+        // Without rules, the probe only reports.
+        settings.probe.take_if(|_| self.state.is_accepted(assignment.release));
+        let settings = Some(settings);
         self.state.is_planned_in(self.log_epoch).then_some(Assignment { settings, ..assignment })
     }
 
@@ -95,6 +99,20 @@ impl SubclusterRollout {
         let settings = Some(self.settings.clone());
         Assignment { is_held, settings, ..self.state.stable_assignment() }
     }
+}
+
+/// See [`ecconfigd_fleet::rollout::PlannerInput::has_safe_defaults`].
+pub(super) fn has_safe_defaults(app: &App) -> bool {
+    // For tests of other things, whose every pull would wait for a bake time. It is not a setting.
+    static IS_OFF: LazyLock<bool> =
+        LazyLock::new(|| env::var_os("ECCONFIGD_TEST_DIRECT_ROLLOUTS").is_some());
+    app.log.state().has_safe_defaults() && !*IS_OFF
+}
+
+/// What a manual pull on a mail server has to wait for. Its name must be lowercase.
+pub fn pull_wait(app: &App, subcluster: &str, node: &str) -> Option<PullWait> {
+    let state = stored_state(app, subcluster).filter(|_| has_safe_defaults(app))?;
+    state.pull_wait(node, app.settings().settings.rollout.of(subcluster))
 }
 
 /// See [`SubclusterRollout::state`]. `None` if the subcluster has no release.

@@ -98,6 +98,7 @@ fn write_list(
             age: now.after(received.seen).as_secs(),
             has_mail_server: report.agent.has_mail_server,
             is_manager: report.agent.is_manager,
+            is_manual: report.agent.updates == ecconfigd_api::UpdateMethod::Manual,
             health: report.agent.health,
             health_checked: received.health_checked(),
             error: row.verdict.failure.clone().map(|error| match restricted {
@@ -106,6 +107,7 @@ fn write_list(
             }),
             failure: received.failure_for(app, caller).filter(|_| may_read).cloned().map(Box::new),
             restart: report.restart.clone(),
+            restart_for: report.restart_for,
             uncommitted: report.edited.clone(),
             drift: report.differs.clone(),
             warning: report.warning.clone().filter(|_| may_read),

@@ -109,6 +109,7 @@ static AUTHENTICATED: &[Route] = &[
                 .lenient_body::<NodeReport>()
                 .query::<String>("rollouts", "Requests the assignment of this node. Fails on a server without a leader.")
                 .flag("join", "With `rollouts`: first adds the node to the current wave.")
+                .flag("manual", "With `rollouts`: lets the node go first if it may, and returns `pull_wait`.")
                 .flag("stable", "With `rollouts`: assigns the stable release, even without a leader.")
                 .returns::<Vec<SubclusterHead>>(200, "The subclusters.")
                 .returns_other(304, "Nothing has changed.", &[]),

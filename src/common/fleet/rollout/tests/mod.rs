@@ -1,3 +1,5 @@
+mod default_plan;
+mod good_changes;
 mod queue;
 mod site;
 mod waves;

@@ -29,9 +29,9 @@ fn commit_replaces_the_candidate_only_early_in_the_first_wave_or_while_that_is_b
         &[
             "commit a, commit b, = running updates 31",
             "commit a, 0 confirmed, commit b, = running updates 22, 1 confirmed, = running updates 32",
-            "commit a, wait 170, commit b, wait 170, commit c, wait 170, 01 baking, commit d, wait 91, commit e, \
+            "commit a, 0 loading, wait 170, commit b, wait 170, commit c, wait 170, 01 baking, commit d, wait 91, commit e, \
          = running updates 51",
-            "commit a, hold 0, hold 1, wait 601, = blocked mailserver 22, commit b, = blocked mailserver 11",
+            "commit a, hold 0, hold 1, wait 601, = blocked mailserver 22, commit b, = blocked mailserver 13",
             "commit a now, commit b, = running updates 22, 0 confirmed, = running updates 32",
         ],
     );
@@ -317,6 +317,7 @@ fn command_fails_unless_it_applies_to_the_release_that_the_status_showed() {
         let mut site = Site::new(WAVES, 2);
         site.run(script);
         let command = PlannerCommand::Control {
+            accepts: false,
             subcluster: name.into(),
             action,
             release: release(2, 1).id(),

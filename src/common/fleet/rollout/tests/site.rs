@@ -81,13 +81,25 @@ pub(in crate::rollout) struct Site {
     /// The nodes of `west`, in the order in which they update.
     pub(super) west: Vec<String>,
     pub(super) events: Vec<RolloutEvent>,
+    pub(super) has_safe_defaults: bool,
+    /// The body of the stanza without a name.
+    common: &'static str,
     leading_since: u64,
     planner: Planner,
 }
 
 impl Site {
-    /// `rollout` is the body of the stanza for `west`. `east` has no waves.
+    /// `rollout` is the body of the stanza for `west`. Unless that has waves, rollouts are direct.
     pub(in crate::rollout) fn new(rollout: &str, nodes: usize) -> Self {
+        Self::with_common_stanza("waves = ( )", rollout, nodes)
+    }
+
+    /// Like [`Self::new`], but nothing else is set.
+    pub(super) fn with_defaults(rollout: &str, nodes: usize) -> Self {
+        Self::with_common_stanza("", rollout, nodes)
+    }
+
+    fn with_common_stanza(common: &'static str, rollout: &str, nodes: usize) -> Self {
         let head = |name| NumberedCommit { commit: commit_id(name, 1), revision: 1 };
         let mut west = Vec::from_iter((0..nodes).map(|index| format!("w{index}")));
         west.sort_by_key(|node| bucket_of(node));
@@ -102,6 +114,8 @@ impl Site {
             epoch: 1,
             west,
             events: Vec::new(),
+            has_safe_defaults: true,
+            common,
             leading_since: START,
             planner: Planner::default(),
         };
@@ -112,7 +126,7 @@ impl Site {
     }
 
     pub(super) fn configure(&mut self, rollout: &str) {
-        let file = format!("rollout \"west\" {{ {rollout} }}");
+        let file = format!("rollout {{ {} }} rollout \"west\" {{ {rollout} }}", self.common);
         self.settings = Settings::parse(file.as_bytes()).unwrap();
         self.step();
     }
@@ -126,6 +140,7 @@ impl Site {
             states: &self.states,
             heads: &self.heads,
             settings: &self.settings,
+            has_safe_defaults: self.has_safe_defaults,
             zones: &TimeZones::from([("UTC".to_owned(), TimeZone::UTC)]),
             nodes: &self.nodes,
             has_asked_all_members: true,
@@ -155,11 +170,20 @@ impl Site {
 
     /// Executes an action on the release that the status of `west` shows.
     pub(super) fn control(&mut self, command: RolloutAction) -> Result<(), CommandError> {
+        self.control_with(command, false)
+    }
+
+    pub(super) fn control_with(
+        &mut self,
+        command: RolloutAction,
+        accepts: bool,
+    ) -> Result<(), CommandError> {
         self.execute(&PlannerCommand::Control {
             subcluster: "west".into(),
             action: command,
             release: self.status("west").target(command).unwrap().id(),
             stop_time: None,
+            accepts,
             by: "admin".into(),
         })
     }
@@ -186,7 +210,7 @@ impl Site {
         self.step();
     }
 
-    /// Adds a change without taking a step. The options are `now`, `retry` and `undo=REVISION`.
+    /// Adds a change without taking a step. The options are `now`, `retry`, `worse` and `undo=REVISION`.
     pub(in crate::rollout) fn push(&mut self, name: &str, file: &'static str, options: &str) {
         let head = self.heads.get_mut(name).unwrap();
         let parent = head.commit;
@@ -200,6 +224,7 @@ impl Site {
             options: ChangeOptions {
                 now: words.contains(&"now"),
                 retry: words.contains(&"retry"),
+                expects_worse_mail: words.contains(&"worse"),
                 reverts: undone
                     .map(|revision| commit_id(name, revision.parse().unwrap()))
                     .collect(),
@@ -215,7 +240,8 @@ impl Site {
     }
 
     pub(in crate::rollout) fn assignment(&self, node: &str) -> Assignment {
-        self.states[if node.starts_with('e') { "east" } else { "west" }].assignment(node)
+        let report = self.nodes.get(node).map(|observation| &observation.agent);
+        self.states[if node.starts_with('e') { "east" } else { "west" }].assignment(node, report)
     }
 
     /// The report of a node that has acted on its current assignment, as described by the words.
@@ -242,6 +268,7 @@ impl Site {
                 "manager" => agent = agent.of_manager(),
                 "timer" => agent.updates = UpdateMethod::Timer,
                 "manual" => agent.updates = UpdateMethod::Manual,
+                "old" => agent.has_fetched = None,
                 "forged" => has_key = false,
                 _ => panic!("{word}"),
             }
@@ -293,6 +320,13 @@ impl Site {
                 "wait" => self.wait(rest.parse().unwrap()),
                 "set" => self.configure(rest),
                 "hold" => self.hold(rest.parse().unwrap(), None),
+                "pull" => {
+                    let node = self.west[indexes(rest)[0]].clone();
+                    let result =
+                        self.execute(&PlannerCommand::Pull { subcluster: "west".into(), node });
+                    assert!(matches!(result, Ok(()) | Err(CommandError::NotFirst)));
+                }
+                "accept" => self.control_with(RolloutAction::Retry, true).unwrap(),
                 "leader" => self.change_leader(&indexes(rest)),
                 "pause" | "resume" | "abort" | "promote" | "retry" => {
                     self.control(serde_json::from_value(verb.into()).unwrap()).unwrap();

@@ -38,10 +38,10 @@ fn only_new_failures_of_counted_nodes_stop_waves() {
         &[
             "0 rejected, = stopped 1111",
             "0 rejected unhealthy, = stopped 1111",
-            "0 blocked, = stopped 1111",
             "hold 0, 0 rejected, = stopped 1111",
             "0 rejected manager, = stopped 1111",
             // In each of these, the wave takes in the next mail server.
+            "0 blocked, = running updates 2211",
             "0 rejected untried, = running updates 2211",
             "0 rejected forged, = running updates 2211",
             "0 rejected manual, = running updates 2211",
@@ -69,14 +69,14 @@ fn deadlines_fail_a_node_in_waves_and_drop_it_from_a_direct_rollout() {
     check(
         WAVES,
         &[
-            "wait 180, = running updates 2111, wait 1, = stopped 1111",
+            "0 loading, wait 180, = running updates 2111, wait 1, = stopped 1111",
             "0 loading timer, wait 300, = running updates 2111, wait 1, = stopped 1111",
-            // Reports do not extend the time to load.
-            "wait 100, 0 loading, wait 81, = stopped 1111",
-            "wait 100, 0 baking, wait 180, = running bake 2111, wait 1, = stopped 1111",
-            "0 confirmed, wait 170, 1 baking, wait 11, = stopped 1111",
+            // The time to load starts with the fetch, and reports do not extend it.
+            "wait 9, 0 loading, wait 100, 0 loading, wait 80, = running updates 2111, wait 1, = stopped 1111",
+            "0 loading, wait 100, 0 baking, wait 180, = running bake 2111, wait 1, = stopped 1111",
+            "0 confirmed, 1 loading, wait 170, 1 baking, wait 11, = stopped 1111",
             // The time of a later wave starts with that wave.
-            "wait 170, 0 confirmed, wait 170, = running updates 2211",
+            "0 loading, wait 170, 0 confirmed, 1 loading, wait 170, = running updates 2211",
         ],
     );
     check(
@@ -84,6 +84,41 @@ fn deadlines_fail_a_node_in_waves_and_drop_it_from_a_direct_rollout() {
         &[
             "wait 170, 0 confirmed, = running updates 2222, wait 11, = complete 2222",
             "wait 181, = blocked mailserver 2222, 3 confirmed, = complete 2222",
+        ],
+    );
+}
+
+#[test]
+fn node_that_has_not_fetched_the_release_is_skipped() {
+    check(
+        WAVES,
+        &[
+            "wait 10, = running updates 2111, wait 1, = running updates 2211",
+            "0 confirmed, 1 confirmed, 2 confirmed, wait 10, = running updates 2222, wait 1, = complete 2222",
+            // It counts again once it has.
+            "wait 11, 0 rejected, = stopped 1111",
+            // The release that was replaced may have taken it down.
+            "0 loading, commit b, wait 180, = running updates 3111, wait 1, = stopped 1111",
+        ],
+    );
+    // An older eccfg does not say whether it has.
+    Site::new(WAVES, 4)
+        .run("0 old, commit a, wait 180, = running updates 2111, wait 1, = stopped 1111");
+}
+
+#[test]
+fn pause_holds_the_nodes_that_have_not_fetched_the_release() {
+    check(
+        "",
+        &[
+            "0 baking, 1 loading, 2 blocked, pause, = paused resume 2211, resume, = running updates 2222",
+            "0 baking, pause, 0 rejected, = paused resume 2111",
+        ],
+    );
+    check(
+        WAVES,
+        &[
+            "0 confirmed, pause, = paused resume 2111, wait 170, 0 confirmed, resume, = running updates 2211",
         ],
     );
 }
@@ -201,9 +236,9 @@ fn pause_holds_back_waves_and_commits_but_not_failures() {
     check(
         WAVES,
         &[
-            "pause, 0 confirmed, = paused resume 2111, resume, = running updates 2211",
-            "pause, commit b now, = paused resume 2111, resume, = running updates 3111",
-            "pause, 0 rejected, = stopped 1111, retry, = running updates 2111",
+            "0 baking, pause, 0 confirmed, = paused resume 2111, resume, = running updates 2211",
+            "0 baking, pause, commit b now, = paused resume 2111, resume, = running updates 3111",
+            "0 baking, pause, 0 rejected, = stopped 1111, retry, = running updates 2111",
             "pause, commit b, commit a undo=2, = running updates 4111",
         ],
     );
@@ -241,7 +276,7 @@ fn closed_window_delays_starts_and_waves_but_not_the_end() {
         &[
             "= running window 1111, wait 60, = running updates 2211, wait 60, 01 confirmed, = running window 2211, \
          wait 120, = running updates 2222, 01 confirmed, wait 60, 23 confirmed, = complete 2222",
-            "wait 60, wait 60, commit b, = running updates 2211",
+            "wait 60, 01 loading, wait 60, commit b, = running updates 2211",
             "wait 60, wait 60, hold 0, hold 1, = running window 2211",
         ],
     );
@@ -253,7 +288,7 @@ fn new_leader_starts_the_deadlines_over_and_misses_the_counted_nodes() {
     check(
         WAVES,
         &[
-            "wait 170, leader 0123, wait 170, = running updates 2111",
+            "0 loading, wait 170, leader 0123, wait 170, = running updates 2111",
             "0 confirmed, leader 123, 1 confirmed, = running updates 2211, 0 confirmed, = running updates 2222",
             "0 baking, leader 123, wait 300, = running updates 2111, wait 1, = stopped 1111",
             "0 confirmed, leader 123, hold 0, 1 confirmed, = running updates 2222",
@@ -283,7 +318,7 @@ fn new_leader_waits_for_registered_nodes() {
 }
 
 /// Reports ten minutes of steady traffic. Since its load a minute ago, the node rejects this percentage.
-fn report_traffic(site: &mut Site, index: usize, words: &str, rejected: u64) {
+pub(super) fn report_traffic(site: &mut Site, index: usize, words: &str, rejected: u64) {
     let interval = |number: u32| {
         let rejected = if number <= 6 { rejected } else { 0 };
         let counts = TrafficCounts {
@@ -313,7 +348,7 @@ fn gates_judge_the_traffic_of_a_wave() {
         ("report", "confirmed", 80, "running updates 2211", GateVerdict::Failed),
     ] {
         let mut site = Site::new(&format!("{WAVES} bake = 60 max_failed = 9 gates = {mode}"), 4);
-        site.run("commit a, wait 60");
+        site.run("commit a, 0 baking, wait 60");
         report_traffic(&mut site, 0, words, rejected);
         (1..4).for_each(|index| report_traffic(&mut site, index, "confirmed", 0));
         site.wait(2);

@@ -6,7 +6,7 @@ use ecconfigd_api::RolloutAction;
 
 use crate::history::{Change, Effect, History, Place};
 use crate::node::NodeAction;
-use crate::site::{NAMES, NodeId, Site};
+use crate::site::{NAMES, NodeId, Plan, Site};
 use crate::world::World;
 
 #[derive(Clone, Copy)]
@@ -19,8 +19,14 @@ pub enum Event {
     Unhold(NodeId),
     FallSilent(NodeId),
     Return(NodeId),
+    Edit(NodeId),
+    DiscardEdit(NodeId),
+    /// `eccfg pull` without options.
+    Pull(NodeId),
     Freeze,
     Unfreeze,
+    /// Long enough to skip a silent node that has not fetched the release, and too short for any to time out.
+    TwoMinutes,
     /// Long enough to end the time for quick fixes, and for a silent node to time out and be offline.
     HalfAnHour,
     NewLeader,
@@ -33,9 +39,12 @@ pub fn routine(site: &Site, world: &World, changes: usize) -> Vec<Event> {
         if world.node(id).silent_since.is_some() {
             events.push(Event::Return(id));
         }
-        events.extend(world.actions(id).into_iter().map(|action| Event::Node(id, action)));
+        events.extend(world.actions(site, id).into_iter().map(|action| Event::Node(id, action)));
         if world.observed.node(id).is_held {
             events.push(Event::Unhold(id));
+        }
+        if world.node(id).is_edited {
+            events.push(Event::DiscardEdit(id));
         }
     }
     let paused = site.subclusters().filter(|index| world.observed.subclusters[*index].is_paused);
@@ -45,6 +54,7 @@ pub fn routine(site: &Site, world: &World, changes: usize) -> Vec<Event> {
     }
     if has_newly_silent_node(site, world) && can_wait(site, world) {
         events.push(Event::HalfAnHour);
+        events.extend((site.layouts[0].plan == Plan::Default).then_some(Event::TwoMinutes));
     }
     if world.history.len() < changes {
         events.extend(new_changes(site, &world.history).into_iter().map(Event::Commit));
@@ -62,6 +72,11 @@ pub fn disturbances(site: &Site, world: &World, changes: usize) -> Vec<Event> {
         }
         if world.node(id).silent_since.is_none() {
             events.push(Event::FallSilent(id));
+            let layout = site.layouts[id.subcluster];
+            if layout.has_waves() && !world.node(id).is_edited {
+                events.push(Event::Edit(id));
+            }
+            events.extend((layout.plan == Plan::Default).then_some(Event::Pull(id)));
         }
     }
     for subcluster in site.subclusters() {
@@ -93,7 +108,7 @@ fn has_newly_silent_node(site: &Site, world: &World) -> bool {
 
 /// Whether time can pass, although the nodes that are not silent meet their deadlines.
 fn can_wait(site: &Site, world: &World) -> bool {
-    let mut actions = site.nodes().flat_map(|id| world.actions(id));
+    let mut actions = site.nodes().flat_map(|id| world.actions(site, id));
     actions.all(|action| matches!(action, NodeAction::Bake | NodeAction::Crash))
 }
 
@@ -148,6 +163,7 @@ fn reverts(site: &Site, world: &World) -> Vec<Change> {
 impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
+            Self::Node(id, NodeAction::Poll) => write!(f, "the timer of {id} runs"),
             Self::Node(id, NodeAction::Load) => write!(f, "{id} tries its assigned release"),
             Self::Node(id, NodeAction::Bake) => write!(f, "{id} stays healthy for the bake time"),
             Self::Node(id, NodeAction::Crash) => write!(f, "the mail server of {id} crashes"),
@@ -160,6 +176,10 @@ impl fmt::Display for Event {
             Self::Unhold(id) => write!(f, "the hold on {id} ends"),
             Self::FallSilent(id) => write!(f, "{id} falls silent"),
             Self::Return(id) => write!(f, "{id} is back"),
+            Self::Edit(id) => write!(f, "{id} gets a conflicting edit"),
+            Self::DiscardEdit(id) => write!(f, "the edit on {id} is discarded"),
+            Self::Pull(id) => write!(f, "eccfg pull on {id}"),
+            Self::TwoMinutes => f.write_str("two minutes pass"),
             Self::Freeze => f.write_str("a freeze begins"),
             Self::Unfreeze => f.write_str("the freeze ends"),
             Self::HalfAnHour => f.write_str("half an hour passes"),

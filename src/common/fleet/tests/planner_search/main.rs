@@ -34,6 +34,10 @@ use world::World;
 const THREE_TOGETHER: &[Layout] = &[Layout::direct(3)];
 const TWO_TOGETHER: &[Layout] = &[Layout::direct(2)];
 const WAVES: &[Layout] = &[Layout::waves(2)];
+const DEFAULT_PLAN: &[Layout] = &[Layout::default_plan(2)];
+const DEFAULT_WITH_TIMERS: &[Layout] = &[Layout::default_plan(2).with_timers()];
+const OVERRIDE_BY_DEFAULT: &[Layout] = &[Layout::default_plan(3).with_override()];
+const TIMERS_TOGETHER: &[Layout] = &[Layout::direct(2).with_timers()];
 const TWO_SUBCLUSTERS: &[Layout] = &[Layout::waves(2), Layout::direct(1)];
 const OVERRIDE_TOGETHER: &[Layout] = &[Layout::direct(2).with_override()];
 const OVERRIDE_IN_WAVES: &[Layout] = &[Layout::waves(3).with_override()];
@@ -114,6 +118,18 @@ fn waves() {
 }
 
 #[test]
+fn default_plan() {
+    search(DEFAULT_PLAN, 2, 1);
+    search(OVERRIDE_BY_DEFAULT, 1, 1);
+}
+
+#[test]
+fn timers() {
+    search(DEFAULT_WITH_TIMERS, 1, 2);
+    search(TIMERS_TOGETHER, 1, 1);
+}
+
+#[test]
 fn two_subclusters() {
     search(TWO_SUBCLUSTERS, 1, 1);
 }
@@ -144,6 +160,21 @@ mod large_scopes {
     fn waves() {
         search(WAVES, 3, 1);
         search(WAVES, 2, 3);
+    }
+
+    #[test]
+    #[ignore = "long"]
+    fn default_plan() {
+        search(DEFAULT_PLAN, 3, 1);
+        search(DEFAULT_PLAN, 2, 2);
+        search(OVERRIDE_BY_DEFAULT, 1, 3);
+    }
+
+    #[test]
+    #[ignore = "long"]
+    fn timers() {
+        search(DEFAULT_WITH_TIMERS, 2, 2);
+        search(TIMERS_TOGETHER, 2, 1);
     }
 
     #[test]

@@ -20,6 +20,8 @@ pub struct Node {
     rejected: u16,
     /// The last report that has reached the servers.
     pub report: AgentReport,
+    /// Whether local edits conflict with every other release.
+    pub is_edited: bool,
     /// Since when the node has done nothing, and has sent no report.
     pub silent_since: Option<Timestamp>,
 }
@@ -27,6 +29,8 @@ pub struct Node {
 /// What a node or its mail server does next.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum NodeAction {
+    /// The timer runs.
+    Poll,
     Load,
     Bake,
     Crash,
@@ -42,6 +46,7 @@ impl Node {
             snapshots: vec![0],
             rejected: 0,
             report: AgentReport::default(),
+            is_edited: false,
             silent_since: None,
         }
     }
@@ -88,7 +93,7 @@ impl Node {
         if !assignment.is_held {
             if !self.is_healthy() {
                 actions.push(NodeAction::Revert);
-            } else if wanted != self.runs && !self.refuses(wanted) {
+            } else if wanted != self.runs && !self.refuses(wanted) && !self.is_edited {
                 actions.push(NodeAction::Load);
             }
         }
@@ -98,6 +103,7 @@ impl Node {
     /// `wanted` is the tree of the assigned release.
     pub fn act(&mut self, action: NodeAction, id: NodeId, history: &History, wanted: Files) {
         match action {
+            NodeAction::Poll => {}
             NodeAction::Load if history.effect(id, wanted) == Effect::Fatal => {
                 self.rejected |= 1 << wanted;
             }
@@ -140,13 +146,20 @@ impl Node {
             let has_tree = |count: &usize| history.tree_after(id.subcluster, *count) == self.runs;
             history.release(id.subcluster, (0..).find(has_tree).unwrap())
         };
+        let is_blocked = self.is_edited && self.runs != wanted && !assignment.is_held;
+        let obstacle = if self.refuses(wanted) {
+            Some(Obstacle::Rejected)
+        } else {
+            is_blocked.then_some(Obstacle::Blocked)
+        };
         self.report = AgentReport {
+            has_fetched: Some(!assignment.is_held || self.runs == wanted),
             handled: Some(HandledAssignment {
                 epoch: assignment.epoch,
                 generation: assignment.generation,
                 retries: assignment.retries,
                 release: assignment.release.id(),
-                obstacle: self.refuses(wanted).then_some(Obstacle::Rejected),
+                obstacle,
             }),
             loaded: self.is_healthy().then_some(installed.id()),
             health: if self.is_healthy() { NodeHealth::Healthy } else { NodeHealth::Unhealthy },

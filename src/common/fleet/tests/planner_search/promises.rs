@@ -6,7 +6,7 @@ use ecconfigd_fleet::rollout::RolloutEvent;
 
 use crate::events::Event;
 use crate::history::{Change, Effect, Files, History, Place};
-use crate::site::{NAMES, NodeId, Site};
+use crate::site::{NAMES, NodeId, Plan, Site};
 use crate::world::World;
 
 /// The error is the broken promise.
@@ -38,6 +38,8 @@ pub struct ObservedNode {
     /// Whether its last report said unhealthy when a rollout reached it. Then it cannot fail. A rollout that only
     /// replaces another does not count, because the earlier one may be the cause.
     was_unhealthy: bool,
+    /// Whether it had not fetched the candidate when the rollout was paused.
+    is_paused: bool,
 }
 
 /// One planning step. The nodes and the history are the same before and after it.
@@ -84,6 +86,11 @@ impl Observed {
             Event::Command(subcluster, action) => {
                 let observed = &mut self.subclusters[subcluster];
                 observed.is_paused = action == RolloutAction::Pause;
+                for id in site.nodes_of(subcluster) {
+                    let fetched = world.node(id).report.fetched();
+                    observed.nodes[id.index].is_paused =
+                        observed.is_paused && fetched != Some(world.candidate(subcluster).id());
+                }
                 if action == RolloutAction::Promote {
                     observed.promoted = world.history.len();
                 }
@@ -92,7 +99,7 @@ impl Observed {
                 let node = &mut self.subclusters[id.subcluster].nodes[id.index];
                 node.is_held = matches!(event, Event::Hold(_));
             }
-            Event::HalfAnHour => {
+            Event::HalfAnHour | Event::TwoMinutes => {
                 for subcluster in site.subclusters() {
                     self.subclusters[subcluster].is_old = world.is_rolling_out(subcluster);
                 }
@@ -120,14 +127,22 @@ impl Observed {
         for id in site.nodes() {
             let observed = &mut self.subclusters[id.subcluster];
             let [old, new] = [before, after].map(|world| world.assignment(id));
-            if (old.release, old.is_in_wave) != (new.release, new.is_in_wave) {
+            // A pause only delays a node that its wave has reached.
+            let is_pause_or_resume = matches!(
+                outcome.event,
+                Some(Event::Command(_, RolloutAction::Pause | RolloutAction::Resume))
+            ) && before.wave(site, id.subcluster)
+                == after.wave(site, id.subcluster);
+            if (old.release, old.is_in_wave) != (new.release, new.is_in_wave) && !is_pause_or_resume
+            {
                 let was_unhealthy = &mut observed.nodes[id.index].was_unhealthy;
                 let is_replaced = old.release != old.stable && old.stable == new.stable;
                 *was_unhealthy = new.release != new.stable
                     && !after.node(id).is_healthy()
                     && (*was_unhealthy || !is_replaced);
-                observed.is_paused &= id.index > 0;
             }
+            observed.is_paused &= before.candidate(id.subcluster) == after.candidate(id.subcluster);
+            observed.nodes[id.index].is_paused &= observed.is_paused;
             observed.is_old &= old.stable == new.stable && after.is_rolling_out(id.subcluster);
         }
         self
@@ -174,14 +189,36 @@ fn check_stop(site: &Site, world: &World, subcluster: usize, stop: &RolloutStop)
         let node = world.node(id);
         let has_worked = history.effect(id, stable) == Effect::Good || node.has_snapshot(stable);
         history.effect(id, candidate) != Effect::Good && has_worked
-            || node.silent_since.is_some() && site.layouts[subcluster].has_waves
+            || node.silent_since.is_some()
+                && site.layouts[subcluster].has_waves()
+                && has_fetched(world, id)
             || node.has_given_up()
     };
     ensure(
         site.nodes_of(subcluster).any(is_cause),
-        "a rollout stops only for a node that it breaks, that is silent in a wave, or that has \
-         failed three times",
+        "a rollout stops only for a node that it breaks, that is silent in a wave after it has \
+         fetched a change, or that has failed three times",
     )
+}
+
+/// Whether a node's last report says that it has fetched a change which is not stable.
+fn has_fetched(world: &World, id: NodeId) -> bool {
+    let stable = History::count_at(world.assignment(id).stable);
+    let mut later =
+        (stable + 1..=world.history.len()).map(|count| world.history.release(id.subcluster, count));
+    let fetched = world.node(id).report.fetched();
+    later.any(|release| History::count_at(release) > stable && Some(release.id()) == fetched)
+}
+
+/// Whether a node's verdict on a tree would count.
+fn could_test(world: &World, id: NodeId, tree: Files) -> bool {
+    let node = world.node(id);
+    let observed = world.observed.node(id);
+    let stable = world.stable_tree(id.subcluster);
+    !(observed.is_held || observed.was_unhealthy || node.silent_since.is_some() || node.is_edited)
+        && node.is_healthy()
+        && node.works_with(stable)
+        && world.history.read_by(id, tree ^ stable) != 0
 }
 
 /// Whether a mail server that reads a file which differs from `stable` has stayed healthy with `tree`.
@@ -236,11 +273,11 @@ fn check_new_release(site: &Site, outcome: &Outcome<'_>, id: NodeId) -> Checked 
 
     let stable = after.stable_tree(subcluster);
     let tree = after.assigned_tree(id);
-    let candidate = before.assigned_tree(NodeId::canary(subcluster));
+    let candidate = before.candidate_tree(subcluster);
     let is_taken_back = (candidate ^ stable) & (candidate ^ history.latest_tree(subcluster)) != 0;
     ensure(
         !observed.is_paused || tree == stable || is_taken_back,
-        "a paused rollout reaches no more nodes, and no commit replaces it",
+        "a paused rollout reaches no more nodes, and only a commit that takes a change back ends it",
     )?;
 
     let mut unhurried = (tree ^ stable) & (tree ^ before.assigned_tree(id));
@@ -258,21 +295,58 @@ fn check_new_release(site: &Site, outcome: &Outcome<'_>, id: NodeId) -> Checked 
         "a freeze holds back what nobody has hurried",
     )?;
 
-    let could_test = |other: NodeId| {
-        let node = after.node(other);
-        let observed = after.observed.node(other);
-        other != id
-            && (other.index == 0 || after.assigned_tree(other) == tree)
-            && !(observed.is_held || observed.was_unhealthy || node.silent_since.is_some())
-            && node.is_healthy()
-            && node.works_with(stable)
-            && history.read_by(other, tree ^ stable) != 0
+    let plan = site.layouts[subcluster].plan;
+    let is_named_first = |node: NodeId| plan == Plan::Waves && node.index == 0;
+    let is_ahead = |other: NodeId| {
+        let is_assigned = is_named_first(other) || after.assigned_tree(other) == tree;
+        // The nodes of a replaced rollout keep their places.
+        let is_kept = before.assigned_tree(id) != before.stable_tree(subcluster)
+            && after.wave(site, subcluster) == Some(1);
+        // After a pause, the first place is again open to all nodes that it was offered to.
+        let is_resumed = matches!(outcome.event, Some(Event::Command(_, RolloutAction::Resume)));
+        let is_open = plan == Plan::Default && is_resumed && !has_fetched(after, other);
+        other != id && is_assigned && !is_kept && !is_open && could_test(after, other, tree)
     };
-    let is_second = id.index > 0 && site.nodes_of(subcluster).any(could_test);
+    let is_second = !is_named_first(id) && site.nodes_of(subcluster).any(is_ahead);
     ensure(
-        !(site.layouts[subcluster].has_waves && is_second)
-            || is_tested(site, after, subcluster, tree, stable),
+        !(plan != Plan::Direct && is_second) || is_tested(site, after, subcluster, tree, stable),
         "what nobody has hurried first passes a node that reads it",
+    )
+}
+
+/// Checks that a node which returns cannot become a second first node of the default plan.
+pub fn check_first_node(site: &Site, world: &World) -> Checked {
+    for subcluster in site.subclusters().filter(|index| site.layouts[*index].plan == Plan::Default)
+    {
+        let tree = world.candidate_tree(subcluster);
+        let mut assigned = site.nodes_of(subcluster).filter(|id| world.assigned_tree(*id) == tree);
+        let is_testing = |id: NodeId| {
+            world.node(id).runs == tree && could_test(world, id, tree) && has_fetched(world, id)
+        };
+        let has_first = assigned.clone().any(is_testing);
+        let has_second = assigned.any(|id| {
+            let node = world.node(id);
+            !has_fetched(world, id) && node.runs != tree && world.history.read_by(id, tree) != 0
+        });
+        ensure(
+            !(has_first && has_second)
+                || world.observed.subclusters[subcluster].is_paused
+                || world.wave(site, subcluster) != Some(1),
+            "while one mail server tries a change, no other that lacks it is assigned it",
+        )?;
+    }
+    Ok(())
+}
+
+/// Checks what a manual pull has got.
+pub fn check_pull(site: &Site, before: &World, after: &World, id: NodeId) -> Checked {
+    let tree = before.candidate_tree(id.subcluster);
+    let is_free = before.wave(site, id.subcluster) == Some(1)
+        && !before.observed.subclusters[id.subcluster].is_paused
+        && !site.nodes_of(id.subcluster).any(|other| has_fetched(before, other));
+    ensure(
+        !(is_free && could_test(before, id, tree)) || after.assigned_tree(id) == tree,
+        "a manual pull gets the change if no node has fetched it",
     )
 }
 
@@ -282,13 +356,17 @@ pub fn check_load(site: &Site, world: &World, id: NodeId) -> Checked {
     ensure(!world.observed.node(id).is_held, "a held node loads nothing")?;
     let tree = world.assigned_tree(id);
     let stable = world.stable_tree(subcluster);
+    ensure(
+        tree == stable || !world.observed.node(id).is_paused,
+        "a pause holds every node that has not fetched the release",
+    )?;
     let has_last_change = !(tree ^ world.history.latest_tree(subcluster));
     ensure(
         (tree ^ stable) & has_last_change & world.observed.halted == 0,
         "a stopped change waits for a person",
     )?;
 
-    let Assignment { release, retries, .. } = world.assignment(id);
+    let Assignment { release, retries, is_in_wave, .. } = world.assignment(id);
     let broken = site.nodes_of(subcluster).filter(|other| {
         let node = world.node(*other);
         node.report
@@ -298,9 +376,10 @@ pub fn check_load(site: &Site, world: &World, id: NodeId) -> Checked {
             && node.has_snapshot(stable)
             && !world.observed.node(*other).was_unhealthy
     });
+    let tolerated = if is_in_wave { 0 } else { site.layouts[subcluster].nodes / 2 };
     ensure(
-        tree == stable || 2 * broken.count() <= site.layouts[subcluster].nodes,
-        "a candidate that has broken most nodes reaches no more",
+        tree == stable || broken.count() <= tolerated,
+        "a candidate that has broken a node in a wave, or else most nodes, reaches no more",
     )
 }
 
@@ -312,12 +391,15 @@ pub fn check_commit(site: &Site, before: &World, after: &World, change: Change) 
         let differences = site.nodes_of(subcluster).map(|id| after.assigned_tree(id) ^ latest);
         let missing = differences.fold(0, |all, files| all | files);
 
-        let canary = before.assignment(NodeId::canary(subcluster));
-        let released = if canary.is_in_wave { canary.stable } else { canary.release };
+        let stable = before.assignment(NodeId::canary(subcluster)).stable;
+        let released = match (site.layouts[subcluster].plan, before.wave(site, subcluster)) {
+            (_, None) | (Plan::Default, Some(2)) => before.candidate(subcluster),
+            _ => stable,
+        };
         let earlier = before.history.latest_tree(subcluster);
         let is_first = earlier == before.history.tree(subcluster, released) && !observed.is_paused;
         let is_pending = (earlier ^ before.stable_tree(subcluster)) & change.files() != 0;
-        let mut unstable = History::count_at(canary.stable)..History::count_at(released);
+        let mut unstable = History::count_at(stable)..History::count_at(released);
         let is_behind_undo = unstable.any(|index| {
             let change = before.history.changes[index];
             change.reaches(subcluster) && change.undoes.is_some()
@@ -331,13 +413,16 @@ pub fn check_commit(site: &Site, before: &World, after: &World, change: Change) 
             ensure(missing == 0, "an urgent change goes to all nodes if no other change waits")?;
         }
 
-        let may_wait = site.layouts[subcluster].has_waves
+        let may_wait = site.layouts[subcluster].has_waves()
             || before.is_frozen
             || is_behind_undo
             || after.is_stopped(subcluster)
             || observed.is_old
             || observed.is_paused;
-        ensure(may_wait || missing == 0, "without waves, a pull gets a commit at once")?;
+        ensure(
+            may_wait || missing == 0,
+            "with an empty list of waves, a pull gets a commit at once",
+        )?;
     }
     Ok(())
 }
@@ -406,11 +491,10 @@ pub fn check_ending(site: &Site, world: &World) -> Checked {
 
 /// Whether every reader of a changed file rejects the candidate, but too few of them count to stop it.
 fn may_be_blocked(site: &Site, world: &World, subcluster: usize) -> bool {
-    let canary = NodeId::canary(subcluster);
-    let candidate = world.assigned_tree(canary);
+    let candidate = world.candidate_tree(subcluster);
     // A later commit replaces a blocked candidate, except that waves wait behind a direct rollout.
-    let keeps_candidate = site.layouts[subcluster].has_waves
-        && !world.assignment(canary).is_in_wave
+    let keeps_candidate = site.layouts[subcluster].has_waves()
+        && world.wave(site, subcluster).is_none()
         || candidate == world.history.latest_tree(subcluster);
     let changed = candidate ^ world.stable_tree(subcluster);
     let nodes = site.nodes_of(subcluster);

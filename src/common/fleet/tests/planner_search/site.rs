@@ -14,10 +14,22 @@ pub const NAMES: [&str; 2] = ["west", "east"];
 #[derive(Clone, Copy, Debug)]
 pub struct Layout {
     pub nodes: usize,
-    /// The waves are the first node, and then the others.
-    pub has_waves: bool,
+    pub plan: Plan,
+    /// Whether nodes learn of an assignment only at their next poll, and not at once.
+    pub has_timers: bool,
     /// Whether a change can be in a file that the first node does not read.
     pub has_override: bool,
+}
+
+/// What the settings say about `waves`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Plan {
+    /// An empty list.
+    Direct,
+    /// The first node, and then the others.
+    Waves,
+    /// Nothing.
+    Default,
 }
 
 /// A node: the index of its subcluster, and its index there.
@@ -38,11 +50,23 @@ pub struct Site {
 
 impl Layout {
     pub const fn direct(nodes: usize) -> Self {
-        Self { nodes, has_waves: false, has_override: false }
+        Self { nodes, plan: Plan::Direct, has_timers: false, has_override: false }
     }
 
     pub const fn waves(nodes: usize) -> Self {
-        Self { has_waves: true, ..Self::direct(nodes) }
+        Self { plan: Plan::Waves, ..Self::direct(nodes) }
+    }
+
+    pub const fn default_plan(nodes: usize) -> Self {
+        Self { plan: Plan::Default, ..Self::direct(nodes) }
+    }
+
+    pub const fn with_timers(self) -> Self {
+        Self { has_timers: true, ..self }
+    }
+
+    pub fn has_waves(self) -> bool {
+        self.plan != Plan::Direct
     }
 
     pub const fn with_override(self) -> Self {
@@ -51,7 +75,7 @@ impl Layout {
 }
 
 impl NodeId {
-    /// The first node of a subcluster, which every rollout reaches at once.
+    /// The node that configured waves name first.
     pub fn canary(subcluster: usize) -> Self {
         Self { subcluster, index: 0 }
     }
@@ -71,9 +95,12 @@ impl Site {
     pub fn new(layouts: &'static [Layout]) -> Self {
         let settings = |freeze: &str| {
             let mut text = format!("rollout {{ freeze = {freeze} }}\n");
-            for (name, _) in NAMES.iter().zip(layouts).filter(|(_, layout)| layout.has_waves) {
-                text += &format!("group \"{name}-canary\" {{ nodes = ( \"{name}0\" ) }}\n");
-                text += &format!("rollout \"{name}\" {{ waves = ( \"{name}-canary\" ) }}\n");
+            for (name, layout) in NAMES.iter().zip(layouts) {
+                text += &match layout.plan {
+                    Plan::Direct => format!("rollout \"{name}\" {{ waves = ( ) }}\n"),
+                    Plan::Waves => format!("rollout \"{name}\" {{ waves = ( \"{name}0\" ) }}\n"),
+                    Plan::Default => String::new(),
+                };
             }
             Settings::parse(text.as_bytes()).unwrap()
         };

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use ecconfigd_api::{Assignment, RolloutAction, RolloutStatus, Timestamp};
+use ecconfigd_api::{Assignment, Release, RolloutAction, RolloutStatus, Timestamp};
 use ecconfigd_fleet::rollout::{
     NodeObservation, NodeTable, Planner, PlannerCommand, PlannerInput, RolloutStates, TimeZones,
 };
@@ -16,6 +16,7 @@ use crate::promises::{self, Observed, Outcome};
 use crate::site::{NAMES, NodeId, Site};
 
 const HALF_AN_HOUR: Duration = Duration::from_secs(1800);
+const TWO_MINUTES: Duration = Duration::from_secs(121);
 const ADMINISTRATOR: &str = "admin";
 
 #[derive(Clone, Hash)]
@@ -51,7 +52,7 @@ impl World {
         let states = first.changes.into_iter();
         world.states =
             Rc::new(states.map(|(name, state)| (name, site.without_counters(state))).collect());
-        world.deliver_assignments(site);
+        site.nodes().for_each(|id| world.deliver_assignment(id));
         world.settle(site, None).unwrap();
         world
     }
@@ -66,7 +67,17 @@ impl World {
 
     /// What the servers respond if this node polls.
     pub fn assignment(&self, id: NodeId) -> Assignment {
-        self.states[NAMES[id.subcluster]].assignment(id.name())
+        self.states[NAMES[id.subcluster]].assignment(id.name(), Some(&self.node(id).report))
+    }
+
+    /// The release that is rolling out, or else the stable one.
+    pub fn candidate(&self, subcluster: usize) -> Release {
+        let state = &self.states[NAMES[subcluster]];
+        state.candidate().unwrap_or(state.stable)
+    }
+
+    pub fn candidate_tree(&self, subcluster: usize) -> Files {
+        self.history.tree(subcluster, self.candidate(subcluster))
     }
 
     pub fn assigned_tree(&self, id: NodeId) -> Files {
@@ -85,16 +96,33 @@ impl World {
         self.states[NAMES[subcluster]].stop().is_some()
     }
 
+    /// The wave that `eccfg rollout` shows, if one is in progress.
+    pub fn wave(&self, site: &Site, subcluster: usize) -> Option<usize> {
+        let has_waves = site.layouts[subcluster].has_waves() && self.is_rolling_out(subcluster);
+        has_waves.then(|| self.status(site, subcluster).wave).flatten()
+    }
+
     /// What `eccfg rollout` shows.
     pub fn status(&self, site: &Site, subcluster: usize) -> RolloutStatus {
         self.with_input(site, |input| self.planner.status(input, NAMES[subcluster]))
     }
 
-    pub fn actions(&self, id: NodeId) -> Vec<NodeAction> {
-        match self.node(id).silent_since {
-            Some(_) => Vec::new(),
-            None => self.node(id).actions(id, &self.history, &self.assignment(id)),
+    pub fn actions(&self, site: &Site, id: NodeId) -> Vec<NodeAction> {
+        let node = self.node(id);
+        if node.silent_since.is_some() {
+            return Vec::new();
         }
+        let assignment = self.assignment(id);
+        let mut actions = node.actions(id, &self.history, &assignment);
+        if site.layouts[id.subcluster].has_timers {
+            let mut polled = node.clone();
+            polled.receive(id, &self.history, &assignment);
+            if polled != *node {
+                actions.retain(|action| *action != NodeAction::Load);
+                actions.push(NodeAction::Poll);
+            }
+        }
+        actions
     }
 
     /// The world once the planner and the nodes have seen an event. A command that is rejected changes nothing.
@@ -133,6 +161,15 @@ impl World {
                 world.node_mut(id).silent_since = None;
                 world.deliver_assignment(id);
             }
+            Event::Edit(id) | Event::DiscardEdit(id) => {
+                world.node_mut(id).is_edited = matches!(event, Event::Edit(_));
+                world.deliver_assignment(id);
+            }
+            Event::Pull(id) => {
+                let subcluster = NAMES[id.subcluster].to_owned();
+                command = Some(PlannerCommand::Pull { subcluster, node: id.name().to_owned() });
+            }
+            Event::TwoMinutes => world.now = self.now.plus(TWO_MINUTES),
             Event::Freeze => world.is_frozen = true,
             Event::Unfreeze => world.is_frozen = false,
             Event::HalfAnHour => world.now = self.now.plus(HALF_AN_HOUR),
@@ -143,9 +180,15 @@ impl World {
         }
 
         world.observed.note_event(site, self, event);
-        if !world.settle(site, Some((event, command)))? {
+        let is_accepted = world.settle(site, Some((event, command)))?;
+        if let Event::Pull(id) = event {
+            world.deliver_assignment(id);
+            world.settle(site, None)?;
+            promises::check_pull(site, self, &world, id)?;
+        } else if !is_accepted {
             return Ok(self.clone());
         }
+        promises::check_first_node(site, &world)?;
         if let Event::Commit(change) = event {
             promises::check_commit(site, self, &world, change)?;
         }
@@ -162,6 +205,7 @@ impl World {
             action,
             release: status.target(action).unwrap().id(),
             stop_time: status.stop.map(|stop| stop.time),
+            accepts: false,
             by: ADMINISTRATOR.to_owned(),
         }
     }
@@ -195,15 +239,24 @@ impl World {
             if !has_changed {
                 return Ok(true);
             }
-            for state in Rc::make_mut(&mut self.states).values_mut() {
-                *state = site.without_counters(state.clone());
+            self.reset_counters(site);
+            for id in site.nodes().filter(|id| !site.layouts[id.subcluster].has_timers) {
+                self.deliver_assignment(id);
             }
-            self.deliver_assignments(site);
         }
     }
 
-    fn deliver_assignments(&mut self, site: &Site) {
-        site.nodes().for_each(|id| self.deliver_assignment(id));
+    /// A new generation takes the number of the last one, so the reports must no longer name that.
+    fn reset_counters(&mut self, site: &Site) {
+        for (name, nodes) in NAMES.iter().zip(&mut self.nodes) {
+            let state = Rc::make_mut(&mut self.states).get_mut(*name).unwrap();
+            if state.stable_assignment().generation > 0 {
+                for handled in nodes.iter_mut().filter_map(|node| node.report.handled.as_mut()) {
+                    handled.generation = 0;
+                }
+            }
+            *state = site.without_counters(state.clone());
+        }
     }
 
     fn deliver_assignment(&mut self, id: NodeId) {
@@ -242,6 +295,7 @@ impl World {
             states: &self.states,
             heads: &self.history.heads(site.layouts.len()),
             settings: site.settings(self.is_frozen),
+            has_safe_defaults: true,
             zones: &TimeZones::new(),
             nodes: &nodes,
             has_asked_all_members: true,

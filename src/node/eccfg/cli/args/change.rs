@@ -67,7 +67,8 @@ pub struct DeployOptions {
 
 #[derive(Debug, Args)]
 pub struct CommitWaitOptions {
-    /// Wait until all nodes run the change. Exit with status 1 if its rollout stops, a node fails, or time runs out.
+    /// Wait until all nodes run the change. Exit with status 1 if its rollout stops or time runs out, and with 13 if it
+    /// completes but a node lacks the change or needs a restart for it.
     #[arg(long)]
     pub wait: bool,
     /// Maximum time to wait, such as 90s or 10m.

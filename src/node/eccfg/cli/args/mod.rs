@@ -179,7 +179,8 @@ pub enum EccfgCommand {
     /// Update a checkout or a node's files from the server.
     ///
     /// Local changes are merged. If they conflict, nothing is changed unless you pass --mine, --theirs or --manual.
-    /// The mail server is reloaded if any file changed.
+    /// The mail server is reloaded if any file changed. Unless `waves` is set, the first mail server to pull a change
+    /// stays for the bake time, and a pull on any other waits for that verdict.
     #[command(after_help = examples(&["eccfg pull", "eccfg pull --dry-run", "eccfg pull --manual"]))]
     Pull(PullOptions),
     /// Pull each new revision as soon as it is available.

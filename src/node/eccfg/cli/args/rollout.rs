@@ -27,8 +27,9 @@ pub enum RolloutCommand {
     History,
     /// Wait until all nodes run a change.
     ///
-    /// A later release that contains the change also counts. Held and offline nodes are skipped. Exits with status 1
-    /// if the change is stopped, held back by a stop or undone, if a node fails, or on timeout.
+    /// A later release that contains the change also counts. Nodes that are held, offline or updated only by hand are
+    /// skipped. Exits with status 1 if the change is stopped, held back by a stop or undone, or on timeout. Exits with
+    /// status 13 if the rollout is complete, but a node lacks the change or needs a restart for it.
     #[command(after_help = examples(&["eccfg rollout wait", "eccfg rollout wait 47 --timeout 10m"]))]
     Wait {
         /// Maximum time to wait, such as 90s or 10m.
@@ -39,8 +40,8 @@ pub enum RolloutCommand {
     },
     /// Pause the rollout.
     ///
-    /// No more nodes are assigned the release, and later commits wait. Nodes that are already assigned it still load it,
-    /// and without waves those are all nodes. To prevent that, use abort. A failure still stops the rollout.
+    /// Nodes that have not fetched the release do not get it, and later commits wait. The others keep it; to revert
+    /// them, use abort. A failure still stops the rollout.
     #[command(after_help = examples(&["eccfg rollout pause"]))]
     Pause(RolloutTarget),
     /// Resume a paused rollout.
@@ -58,8 +59,15 @@ pub enum RolloutCommand {
     ///
     /// That includes the stopped change and all commits since, which are listed. Without a stop, it has the nodes
     /// try again what has failed on them.
-    #[command(after_help = examples(&["eccfg rollout retry", "eccfg rollout retry 48"]))]
-    Retry(RolloutTarget),
+    #[command(after_help = examples(&["eccfg rollout retry", "eccfg rollout retry 48", "eccfg rollout retry --accept"]))]
+    Retry {
+        #[command(flatten)]
+        target: RolloutTarget,
+        /// Accept the effect on mail for which the SMTP probe or a gate has stopped the rollout. In this one rollout,
+        /// both only report.
+        #[arg(long)]
+        accept: bool,
+    },
 }
 
 #[derive(Clone, Debug, Args)]

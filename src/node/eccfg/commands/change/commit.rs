@@ -1,11 +1,14 @@
 //! `eccfg commit`: commits the local changes.
 
+use std::time::Duration;
+
 use ecconfigd_agent::{
-    TreeCheck, UpdateMode, expire_scan, is_node_working_copy, is_reload_enabled, pull,
-    reload_command, report_status, secrets,
+    TreeCheck, UpdateMode, expire_scan, is_node_working_copy, is_reload_enabled,
+    pull_through_rollout, reload_command, report_status, secrets,
 };
 use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::print::{self, printable, printable_list, printable_truncated_list};
+use ecconfigd_client::WaveEntry;
 use ecconfigd_worktree::{
     Checkout, FileEdits, FileStatus, LocalChange, SecretCache, TreeFiles, TreeValidator,
     WorkingCopy, WorkingCopyLock, blocking_file, with_edits,
@@ -222,13 +225,16 @@ fn conclude(
     let awaits_this_node =
         options.submit.wait.wait && is_node_working_copy(session.agent(), working_copy)?;
     if awaits_this_node
-        && !is_in_rollout
+        && !messages.is_held_back
         && is_reload_enabled(session.agent())?
         && reload_command(session.agent())?.is_some()
     {
         // A commit does not reload the mail server, so the wait would last until this node's next pull.
         let result = &mut submission.result.local;
-        session.with_agent(result, |agent| pull(agent, UpdateMode::default()))?;
+        let mode = UpdateMode { entry: WaveEntry::Manual, ..UpdateMode::default() };
+        let timeout = Duration::from_secs(options.submit.wait.timeout);
+        // The wait that follows reports a stop or a timeout, with its cause.
+        session.with_agent(result, |agent| pull_through_rollout(agent, mode, timeout))?;
     } else if has_committed
         && let Err(error) = print_reload_hint(session, working_copy, is_in_rollout)
     {

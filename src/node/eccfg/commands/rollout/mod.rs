@@ -42,6 +42,7 @@ pub fn run(
     };
     let (mut remote, _) = session.connect_to_any(login)?;
     let subcluster = session.subcluster_or_own(options.subcluster.as_deref())?;
+    let accept = matches!(command, Retry { accept: true, .. });
     let (action, target) = match command {
         Status => {
             let status = request_status(&mut remote, &subcluster)?;
@@ -61,9 +62,10 @@ pub fn run(
         Resume(target) => (RolloutAction::Resume, target),
         Abort(target) => (RolloutAction::Abort, target),
         Promote(target) => (RolloutAction::Promote, target),
-        Retry(target) => (RolloutAction::Retry, target),
+        Retry { target, .. } => (RolloutAction::Retry, target),
     };
-    let result = control(session, &mut remote, &subcluster, action, target.revision.as_deref())?;
+    let result =
+        control(session, &mut remote, &subcluster, action, accept, target.revision.as_deref())?;
     printer.set_result(result);
     Ok(())
 }
@@ -113,6 +115,7 @@ fn control(
     remote: &mut Remote,
     subcluster: &str,
     action: RolloutAction,
+    accept: bool,
     named: Option<&str>,
 ) -> Result<RolloutResult, Error> {
     let named = named.map(parse_revision).transpose()?.flatten();
@@ -130,7 +133,7 @@ fn control(
         ));
     }
 
-    let request = RolloutRequest::for_status(action, &before);
+    let request = RolloutRequest { accept, ..RolloutRequest::for_status(action, &before) };
     let mut after: RolloutStatus = remote.send(Method::POST, &path(subcluster), &request)?;
     subcluster.clone_into(&mut after.subcluster);
     let is_repeat = matches!(action, RolloutAction::Pause | RolloutAction::Resume)
@@ -143,7 +146,7 @@ fn control(
     let updating = after.plan.iter().map(|wave| &wave.updating).filter(|nodes| nodes.count > 0);
     for nodes in updating.filter(|_| action == RolloutAction::Pause) {
         session.output.warn(
-            Message::new("nodes that were already assigned the change will still load it")
+            Message::new("nodes that have already fetched the change will still load it")
                 .detail(status::names(nodes))
                 .hint(format!(
                     "to prevent that, run `eccfg rollout abort --subcluster {subcluster}`"

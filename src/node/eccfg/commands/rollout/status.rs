@@ -308,10 +308,10 @@ fn commands(status: &RolloutStatus, context: &StatusContext<'_>) -> Vec<String> 
             let revert = stop::undo_command(status, context.local);
             let revert = revert.map(|command| format!("To undo it, {command}."));
             let fix = format!("To fix it, {}.", stop::fix_commands(status));
-            revert
-                .into_iter()
-                .chain([fix, format!("To retry it, {}.", stop::retry_command(status))])
-                .collect()
+            let retry = format!("To retry it, {}.", stop::retry_command(status));
+            let accept = stop::accept_command(status)
+                .map(|command| format!("If this effect is intended, {command}."));
+            revert.into_iter().chain([fix, retry]).chain(accept).collect()
         }
         RolloutPhase::Paused => paused_commands(status, run),
         RolloutPhase::Blocked if awaits_window(status) => vec![

@@ -61,8 +61,19 @@ pub fn fix_commands(status: &RolloutStatus) -> String {
 
 /// How to start the newest release from the first wave, starting with "run".
 pub fn retry_command(status: &RolloutStatus) -> String {
+    format!("run `eccfg rollout retry --subcluster {}`", retried_subcluster(status))
+}
+
+/// How to roll out a change that the probe or a gate has stopped although its effect is intended, starting with "run".
+pub fn accept_command(status: &RolloutStatus) -> Option<String> {
+    let command = || {
+        format!("run `eccfg rollout retry --accept --subcluster {}`", retried_subcluster(status))
+    };
+    status.stop.as_ref()?.can_be_accepted().then(command)
+}
+
+fn retried_subcluster(status: &RolloutStatus) -> String {
     // `global` has no rollout to retry.
     let stop = status.stop.as_ref().filter(|_| status.subcluster == GLOBAL);
-    let name = clean(stop.map_or(&status.subcluster, |stop| &stop.subcluster));
-    format!("run `eccfg rollout retry --subcluster {name}`")
+    clean(stop.map_or(&status.subcluster, |stop| &stop.subcluster))
 }

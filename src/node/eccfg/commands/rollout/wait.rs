@@ -32,6 +32,8 @@ const PAUSE_FACTOR: u32 = 10;
 const MAX_PAUSE: Duration = Duration::from_secs(5);
 /// How long to wait for a silent member, whose nodes are missing from the list. After that, it is probably down.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long to wait for the nodes that a complete rollout has not waited for: two periods of the timer.
+const LATE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A change that all nodes of a subcluster should run. The nodes of `global` are all nodes.
 pub struct AwaitedChange {
@@ -56,10 +58,12 @@ pub struct NodeTally {
     pub running: usize,
     /// Nodes that may still update.
     pub late: NodeSample,
+    /// Those of the late nodes that update automatically.
+    pub overdue: NodeSample,
     pub failed: NodeSample,
     pub held: NodeSample,
     pub offline: NodeSample,
-    /// Those of the running nodes whose mail servers need a restart.
+    /// Those of the running nodes whose mail servers need a restart for the change.
     pub needs_restart: NodeSample,
 }
 
@@ -140,7 +144,11 @@ impl NodeTally {
                 tally.offline.add(&node.node);
             } else if has_files && node.running {
                 tally.running += 1;
-                if node.restart.is_some() {
+                // An older eccfg does not say which release needs the restart.
+                let is_cause = |release: Release| {
+                    change.halves().all(|(name, revision)| release.half(name).revision >= revision)
+                };
+                if node.restart.is_some() && node.restart_for.is_none_or(is_cause) {
                     tally.needs_restart.add(&node.node);
                 }
             } else if node.held {
@@ -149,6 +157,9 @@ impl NodeTally {
                 tally.failed.add(&node.node);
             } else {
                 tally.late.add(&node.node);
+                if !node.is_manual {
+                    tally.overdue.add(&node.node);
+                }
             }
         }
         tally
@@ -240,13 +251,18 @@ pub fn wait_for_nodes(
         ),
     });
     print_exceptions(session, &nodes);
+    if nodes.needs_restart.count > 0 {
+        let nodes = names(&nodes.needs_restart);
+        session.output.warn(format_args!("the mail server needs a restart on {nodes}"));
+    }
     Ok(())
 }
 
 /// Implements `eccfg rollout wait`.
 ///
 /// # Errors
-/// [`Error::Refused`] if the change is stopped or undone, if a node fails, and on timeout.
+/// [`Error::Refused`] if the change is stopped or undone, and on timeout. [`Error::NotInEffect`] if it is stable, but a
+/// node lacks it or needs a restart for it.
 pub fn run(
     session: &Session,
     remote: Remote,
@@ -278,7 +294,7 @@ pub fn run(
     let lacking = NodeTally::of(&rows, &global);
     if lacking.failed.count > 0 {
         let summary = format!("global revision {revision} failed in another subcluster");
-        return Err(error_about(&summary, &lacking.failed));
+        return Err(Error::Refused(message_about(&summary, &lacking.failed)));
     }
     print_success(session, change, &nodes);
     if lacking.late.count > 0 {
@@ -357,17 +373,34 @@ fn print_success(session: &Session, change: &AwaitedChange, nodes: &NodeTally) {
     print_exceptions(session, nodes);
 }
 
-/// Names the nodes that a successful wait has skipped, and those that need a restart.
+/// Names the nodes that a successful wait has skipped.
 fn print_exceptions(session: &Session, nodes: &NodeTally) {
-    for (state, nodes) in [("held", &nodes.held), ("offline", &nodes.offline)] {
-        if nodes.count > 0 {
-            session.output.info(format_args!("Skipped because {state}: {}", names(nodes)));
-        }
+    let skipped =
+        [("held", &nodes.held), ("offline", &nodes.offline), ("autoupdate=false", &nodes.late)];
+    for (reason, nodes) in skipped.into_iter().filter(|(_, nodes)| nodes.count > 0) {
+        session.output.info(format_args!("Skipped because {reason}: {}", names(nodes)));
     }
-    if nodes.needs_restart.count > 0 {
-        let nodes = names(&nodes.needs_restart);
-        session.output.warn(format_args!("the mail server needs a restart on {nodes}"));
+}
+
+/// Fails if a node lacks a stable change although it updates automatically, or needs a restart for it.
+fn ensure_in_effect(change: &AwaitedChange, nodes: &NodeTally) -> Result<(), Error> {
+    let groups = [
+        ("failed", &nodes.failed),
+        ("not updated", &nodes.overdue),
+        ("needs a restart", &nodes.needs_restart),
+    ];
+    let groups = Vec::from_iter(groups.into_iter().filter(|(_, nodes)| nodes.count > 0));
+    let Some((_, first)) = groups.first() else { return Ok(()) };
+    let count: usize = groups.iter().map(|(_, nodes)| nodes.count).sum();
+    let mut message = Message::new(format!(
+        "rollout of {} is complete, but it is not in effect on {count} of {} nodes",
+        change.name(),
+        nodes.expected()
+    ));
+    for (reason, nodes) in &groups {
+        message = message.detail(format!("{reason}: {}", names(nodes)));
     }
+    Err(Error::NotInEffect(message.hint(details_hint(first))))
 }
 
 /// How many nodes have loaded the change in the rollouts that are in progress, and how many should.
@@ -386,10 +419,13 @@ fn loaded_nodes(change: &AwaitedChange, status: &RolloutStatus) -> (usize, usize
     (loaded, loaded + others)
 }
 
-fn error_about(summary: &str, nodes: &NodeSample) -> Error {
+fn message_about(summary: &str, nodes: &NodeSample) -> Message {
+    Message::new(format!("{summary}\n{}", names(nodes))).hint(details_hint(nodes))
+}
+
+fn details_hint(nodes: &NodeSample) -> String {
     let first = clean(nodes.names.first().map_or("", String::as_str));
-    let hint = format!("to see the details, run `eccfg nodes {first}`");
-    Error::refused(format!("{summary}\n{}", names(nodes)), [&hint])
+    format!("to see the details, run `eccfg nodes {first}`")
 }
 
 struct Waiter<'a> {
@@ -400,6 +436,8 @@ struct Waiter<'a> {
     timeout: Duration,
     /// Since when some member has been silent.
     silent_since: Option<Instant>,
+    /// Since when the awaited change has been stable.
+    stable_since: Option<Instant>,
     /// The warning about gates that the awaited change has failed without being stopped.
     gate_warning: Option<String>,
     /// What was last printed about the maintenance window.
@@ -415,6 +453,7 @@ impl<'a> Waiter<'a> {
             start: Instant::now(),
             timeout: Duration::from_secs(timeout),
             silent_since: None,
+            stable_since: None,
             gate_warning: None,
             window_note: None,
         }
@@ -423,6 +462,7 @@ impl<'a> Waiter<'a> {
     /// Polls until all nodes run the change. One last poll follows the timeout, and gives the reason for the error.
     fn wait(&mut self, change: &AwaitedChange) -> Result<NodeTally, Error> {
         let mut display = self.session.output.progress();
+        self.stable_since = None;
         let (list, nodes) = loop {
             let poll_start = Instant::now();
             let left = self.timeout.saturating_sub(self.start.elapsed());
@@ -530,17 +570,23 @@ impl<'a> Waiter<'a> {
         let name = change.name();
         let expected = nodes.expected();
         let failed = nodes.failed.count;
-        let late = nodes.late.count;
-        if failed > 0 {
+        let late = if self.goal == Goal::Stable { &nodes.overdue } else { &nodes.late };
+        if self.goal == Goal::Stable {
+            let waited = self.stable_since.get_or_insert_with(Instant::now).elapsed();
+            if late.count == 0 || failed > 0 || has_timed_out || waited >= LATE_TIMEOUT {
+                ensure_in_effect(change, &nodes)?;
+            }
+        } else if failed > 0 {
             let summary = format!("{name} failed on {failed} of {expected} nodes");
-            return Err(error_about(&summary, &nodes.failed));
+            return Err(Error::Refused(message_about(&summary, &nodes.failed)));
+        } else if late.count > 0 && has_timed_out {
+            let count = late.count;
+            let summary =
+                format!("timed out waiting for {count} of {expected} nodes to run {name}");
+            return Err(Error::Refused(message_about(&summary, late)));
         }
-        if late > 0 && has_timed_out {
-            let summary = format!("timed out waiting for {late} of {expected} nodes to run {name}");
-            return Err(error_about(&summary, &nodes.late));
-        }
-        if late > 0 {
-            let label = format!("waiting for {} to run {name}", names(&nodes.late));
+        if late.count > 0 {
+            let label = format!("waiting for {} to run {name}", names(late));
             display.show_steps(&label, nodes.running as u64, expected as u64);
             return Ok(None);
         }
@@ -601,7 +647,10 @@ impl<'a> Waiter<'a> {
         let local = crate::connection::own_subcluster(self.session);
         let revert = stop::undo_command(status, local.as_deref())
             .map(|command| format!("to undo it, {command}"));
-        let retry = format!("to retry it, {}", stop::retry_command(status));
+        let retry = match stop::accept_command(status) {
+            Some(command) => format!("if this effect is intended, {command}"),
+            None => format!("to retry it, {}", stop::retry_command(status)),
+        };
         Error::Refused(message.hints(revert).hint(retry))
     }
 }

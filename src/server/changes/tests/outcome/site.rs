@@ -464,7 +464,14 @@ impl TestSite {
         let release = status.target(action)?.id();
         let by = ATTACKER.into();
         self.plan(
-            Some(PlannerCommand::Control { subcluster, action, release, stop_time: None, by }),
+            Some(PlannerCommand::Control {
+                subcluster,
+                action,
+                release,
+                accepts: false,
+                stop_time: None,
+                by,
+            }),
             false,
         )
     }
@@ -478,6 +485,7 @@ impl TestSite {
         let heads: BTreeMap<_, _> = SUBCLUSTERS.into_iter().filter_map(head).collect();
         let active = active_settings(&self.store).unwrap();
         let input = PlannerInput {
+            has_safe_defaults: false,
             zones: &Default::default(),
             now: self.now,
             epoch: 0,
@@ -510,7 +518,7 @@ impl TestSite {
             let global = stable_global(self.states.values()).unwrap_or(newest.global);
             let stand_in = RolloutState::new(Release { global, ..newest });
             let state = self.states.get(name).unwrap_or(&stand_in);
-            releases.extend([1, 2].map(|n| (name, state.assignment(&node(name, n)).release)));
+            releases.extend([1, 2].map(|n| (name, state.assignment(&node(name, n), None).release)));
         }
         releases
     }

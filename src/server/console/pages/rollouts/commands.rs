@@ -129,8 +129,15 @@ pub(crate) fn submit(visit: &Visit) -> Result<Response<Body>, Error> {
     let release =
         commit("own").zip(commit("global")).map(|(own, global)| ReleaseId { own, global });
     let stop_time = parameters.get("stop_time").parse().ok();
-    let request =
-        RolloutRequest { command, release, stop_time, node: None, reason: None, expires_in: None };
+    let request = RolloutRequest {
+        command,
+        release,
+        stop_time,
+        accept: false,
+        node: None,
+        reason: None,
+        expires_in: None,
+    };
     Handle::current().block_on(rollouts::execute(
         &visit.app,
         &visit.visitor.caller,

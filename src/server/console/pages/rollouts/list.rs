@@ -36,28 +36,20 @@ pub(crate) fn page(visit: &Visit) -> Result<Page, Error> {
 
     let statuses = Vec::from_iter(names.iter().map(|name| visit.rollout(name)));
     let table = current(visit, &statuses)
-        .or_empty("No rollout is in progress", idle_explanation(visit, &statuses));
+        .or_empty("No rollout is in progress", idle_explanation(&statuses));
     page.section("Current", table);
     page.add(past_card(visit, &names));
     Ok(page)
 }
 
-fn idle_explanation(visit: &Visit, statuses: &[RolloutStatus]) -> Phrase {
+fn idle_explanation(statuses: &[RolloutStatus]) -> Phrase {
     let frozen: Vec<&str> = statuses
         .iter()
         .filter(|status| status.freeze)
         .map(|status| status.subcluster.as_str())
         .collect();
-    let settings = &visit.app.settings().settings;
     if !frozen.is_empty() {
         format!("A freeze holds back new changes to {}.", frozen.join(", ")).into()
-    } else if statuses.iter().all(|status| settings.rollout.of(&status.subcluster).waves.is_empty())
-    {
-        Phrase::from("All nodes get each revision at once. To roll out in waves, add ")
-            + Phrase::typed(r#"rollout { waves = ( "10%" "50%" ) }"#)
-            + " to "
-            + Phrase::link("global/ecconfigd.conf", url("files", &[("s", &GLOBAL)]))
-            + "."
     } else {
         "The next commit starts one.".into()
     }

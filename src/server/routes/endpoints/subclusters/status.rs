@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ecconfigd_api::query::{flag, parameters};
-use ecconfigd_api::{NumberedCommit, SubclusterHead};
+use ecconfigd_api::{AgentReport, NumberedCommit, SubclusterHead};
 use ecconfigd_control::changes::ChangeListener;
-use ecconfigd_control::rollouts::SubclusterRollout;
+use ecconfigd_control::rollouts::{SubclusterRollout, pull_wait};
 use ecconfigd_control::subclusters::accepted;
 use ecconfigd_control::{App, Error, unreadable};
 use ecconfigd_git::protocol::Id;
@@ -30,6 +30,10 @@ pub(super) struct PollingNode {
     pub(super) name: String,
     /// Whether it is new, and wants the stable release whatever is rolling out.
     pub(super) wants_stable: bool,
+    /// Whether a person or a script has run `eccfg pull`.
+    pub(super) is_manual: bool,
+    /// From the report in the request. Boxed to keep long polls small.
+    pub(super) report: Option<Box<AgentReport>>,
 }
 
 /// The newest revision.
@@ -62,7 +66,7 @@ fn assign(
         if node.wants_stable {
             Some(rollout.stable_assignment(&node.name))
         } else {
-            rollout.assignment(&node.name)
+            rollout.assignment(&node.name, node.report.as_deref())
         }
     };
 
@@ -78,6 +82,10 @@ fn assign(
         };
         set_revision(head, assignment.release.own);
         if non_global_count == 1 {
+            let carries_mail = node.report.as_ref().is_none_or(|report| report.has_mail_server);
+            if node.is_manual && carries_mail {
+                head.pull_wait = pull_wait(app, &head.name, &node.name);
+            }
             head.assignment = Some(assignment.clone());
             own_assignment = Some(assignment);
         }

@@ -40,7 +40,7 @@ pub(crate) struct StatusQuery {
 }
 
 impl StatusQuery {
-    /// Parses `name=`, `wait=`, `rollouts=`, `stable` and `join`.
+    /// Parses `name=`, `wait=`, `rollouts=`, `stable`, `manual` and `join`.
     ///
     /// # Errors
     /// [`Error::BadRequest`] if a value is malformed or there are too many subclusters.
@@ -53,6 +53,8 @@ impl StatusQuery {
         let node = parameter(query, "rollouts")?.map(|name| PollingNode {
             name: name.to_ascii_lowercase(),
             wants_stable: has_word(query, "stable"),
+            is_manual: has_word(query, "manual"),
+            report: None,
         });
         let joins_wave = has_word(query, "join");
         let is_consistent = has_word(query, CONSISTENT);
@@ -84,14 +86,21 @@ impl StatusQuery {
         if names.is_empty() && caller.actor().is_confined() {
             names = visible_names(app, caller);
         }
-        let node = self.node;
+        let agent = report.as_ref().map(|report| Box::new(report.agent));
+        let node = self.node.map(|node| PollingNode { report: agent, ..node });
         // Any web page can make a browser send a GET.
-        if let Some(node) = node.as_ref().filter(|node| self.joins_wave && is_node_name(&node.name))
+        if let Some(node) = &node
+            && (self.joins_wave || node.is_manual)
+            && is_node_name(&node.name)
             && let Some(own) = names.iter().find(|name| *name != GLOBAL)
             && *request.method() == Method::POST
             && caller.may(app, Action::Report)
         {
-            Box::pin(rollouts::join(app, caller, own, &node.name)).await?;
+            if self.joins_wave {
+                Box::pin(rollouts::join(app, caller, own, &node.name)).await?;
+            } else {
+                Box::pin(rollouts::offer_first_place(app, caller, own, &node.name)).await;
+            }
         }
         // Without a leader there is no planner to wait for, and the node gets no assignment.
         if let Some(report) = &report
