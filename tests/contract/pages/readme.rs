@@ -18,18 +18,19 @@ const TUTORIAL: &str = include_str!("../../../docs/tutorial.md");
 
 #[test]
 fn the_tour_works_as_printed() {
-    let screen = run_page(README);
+    let screen = run_page(&format!("{README}```sh\ncat ../mta2.log\nkill $(jobs -p)\n```"));
     assert!(
         screen.contains("Rollout of revision 2 with global revision 2 is complete"),
         "{screen}"
     );
-    assert!(screen.contains("OK: default at revision 4"), "{screen}");
+    let (_, second_node) = screen.split_once("Rollout of revision 4 is complete").unwrap();
+    assert!(second_node.contains("revision 2") && !second_node.contains("587"), "{screen}");
 }
 
 #[test]
 fn the_tutorial_works_as_printed() {
     let screen = run_page(TUTORIAL);
-    assert!(screen.contains("Wave 1 (mta1): mta1"), "{screen}");
+    assert!(screen.contains("Wave 1 (first): mta1"), "{screen}");
     assert!(screen.contains("mta2  default     3 of 4"), "{screen}");
     assert!(screen.contains("The token was revoked"), "{screen}");
 }
