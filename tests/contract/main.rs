@@ -11,3 +11,4 @@ mod commands;
 mod daemon;
 mod failures;
 mod pages;
+mod stored;
