@@ -345,7 +345,8 @@ pub fn check_pull(site: &Site, before: &World, after: &World, id: NodeId) -> Che
         && !before.observed.subclusters[id.subcluster].is_paused
         && !site.nodes_of(id.subcluster).any(|other| has_fetched(before, other));
     ensure(
-        !(is_free && could_test(before, id, tree)) || after.assigned_tree(id) == tree,
+        !(is_free && could_test(before, id, tree) && !before.node(id).refuses(tree))
+            || after.assigned_tree(id) == tree,
         "a manual pull gets the change if no node has fetched it",
     )
 }
