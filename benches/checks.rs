@@ -81,6 +81,8 @@ fn checks(c: &mut Criterion) {
                 account: "bench",
                 rights: PushRights::All,
                 force_invalid: None,
+                allowed_risks: &Default::default(),
+                scheduled: None,
                 source: ChangeSource::Push,
             };
             let part = PushPart {

@@ -11,7 +11,7 @@ const THIRD: &str = "-u third.one -p secret";
 fn proposal_shows_its_effective_changes_after_the_patch() {
     let (server, node) = site("approval { paths = ( \"global/*\" ) }");
     node.write("default/ecelerity.conf", "Max_Retries = 4\ninclude \"limits.conf\"\n");
-    assert!(node.warns("commit -m Include").contains("[missing-include]"));
+    assert!(node.warns("commit --yes -m Include").contains("[missing-include]"));
     node.write("global/limits.conf", "Max_Retries = 5\n");
     let name = &propose(&node, "commit --add-all -m Retries")[0];
     // The summary is relative to the live configuration, which has changed in the meantime.
@@ -27,7 +27,7 @@ fn approve_reports_a_freeze() {
     let (_server, node) = site("approval { required = 1 }\nrollout \"default\" { freeze = yes }");
     node.write("a.txt", "new\n");
     let name = &propose(&node, "commit --add-all -m New")[0];
-    let printed = node.ok(&format!("{SECOND} approve {name}"));
+    let printed = node.ok(&node.reviewed(&format!("{SECOND} approve {name}")));
     assert!(printed.contains("of default.\nRollouts of default are frozen."), "{printed}");
 }
 
@@ -46,7 +46,7 @@ fn proposed_undo_stays_urgent_after_a_later_change_only_with_now() {
         node.ok("rollout wait");
         node.write("a.txt", "new\n");
         let name = &propose(&node, "commit --add-all --now -m New")[0];
-        node.ok(&format!("{SECOND} approve {name}"));
+        node.ok(&node.reviewed(&format!("{SECOND} approve {name}")));
         node.ok("pull");
         node.ok("rollout wait");
         let name = &propose(&node, &format!("undo --yes {option}"))[0];
@@ -58,7 +58,7 @@ fn proposed_undo_stays_urgent_after_a_later_change_only_with_now() {
         }
         let shown = node.ok(&format!("proposals {name} --format json"));
         assert_eq!(shown.contains("\"now\""), is_urgent, "{shown}");
-        let printed = node.ok(&format!("{SECOND} approve {name}"));
+        let printed = node.ok(&node.reviewed(&format!("{SECOND} approve {name}")));
         assert_eq!(!printed.contains("are frozen"), is_urgent, "{printed}");
     }
 }
@@ -70,12 +70,12 @@ fn proposed_undo_is_not_urgent_once_its_change_is_stable_with_another() {
     node.ok("commit --add-all -m Other");
     node.write("a.txt", "new\n");
     let name = &propose(&node, "commit --add-all -m New")[0];
-    node.ok(&format!("{SECOND} approve {name}"));
+    node.ok(&node.reviewed(&format!("{SECOND} approve {name}")));
     let name = &propose(&node, "undo --yes")[0];
-    node.ok("rollout promote");
+    node.promote();
     node.ok("pull");
     node.ok("rollout wait");
-    let printed = node.ok(&format!("{SECOND} approve {name}"));
+    let printed = node.ok(&node.reviewed(&format!("{SECOND} approve {name}")));
     assert!(printed.contains("are frozen"), "{printed}");
 }
 
@@ -99,7 +99,7 @@ fn git_gets_a_working_hint_and_approvals_apply_to_one_commit() {
     let name = &first[..7];
     for _ in 0..2 {
         assert!(
-            node.ok(&format!("{THIRD} approve {name}"))
+            node.ok(&node.reviewed(&format!("{THIRD} approve {name}")))
                 .contains("1 of 2 (third.one).\nTo deploy it")
         );
     }
@@ -113,9 +113,13 @@ fn git_gets_a_working_hint_and_approvals_apply_to_one_commit() {
     let late = late.args(["--user", "second:secret"]).json("POST", json!({ "commit": first }));
     assert!(late.text().contains("has changed since you reviewed it"), "{late:?}");
     assert!(
-        node.ok(&format!("{SECOND} approve {name}")).contains("1 of 2 (second).\nTo deploy it")
+        node.ok(&node.reviewed(&format!("{SECOND} approve {name}")))
+            .contains("1 of 2 (second).\nTo deploy it")
     );
-    assert!(node.ok(&format!("{THIRD} approve {name}")).contains("Committed revision 2 "));
+    assert!(
+        node.ok(&node.reviewed(&format!("{THIRD} approve {name}")))
+            .contains("Committed revision 2 ")
+    );
     server.fsck("default");
 }
 
@@ -142,7 +146,7 @@ fn approval_is_for_the_patch_that_was_shown() {
     let commit = clone.commit("Add a note");
     push_proposal(&clone, "note");
     let shown = checked_json("eccfg proposals", &node.ok("proposals note --format json"));
-    assert!(!node.ok(&format!("{SECOND} approve note")).contains("relay"));
+    assert!(!node.ok(&node.reviewed(&format!("{SECOND} approve note"))).contains("relay"));
 
     succeeds(clone.git(&["push", "origin", &format!("{fix}:boot")]));
     let digest = &shown[0]["digest"];
@@ -156,13 +160,16 @@ fn approval_is_for_the_patch_that_was_shown() {
     for option in [format!("--commit {commit}"), format!("--digest {}", digest.as_str().unwrap())] {
         node.fails(1, &format!("{THIRD} approve note {option}"));
     }
-    let printed = node.ok(&format!("{THIRD} approve note"));
+    let printed = node.ok(&node.reviewed(&format!("{THIRD} approve note")));
     assert!(
         printed.contains("approval by second has lapsed") && printed.contains("+open"),
         "{printed}"
     );
     assert_eq!(server.revision("default"), 3);
-    assert!(node.ok(&format!("{SECOND} approve note")).contains("Committed revision 4 "));
+    assert!(
+        node.ok(&node.reviewed(&format!("{SECOND} approve note")))
+            .contains("Committed revision 4 ")
+    );
 }
 
 #[test]
@@ -174,7 +181,10 @@ fn approval_covers_the_options_of_the_author() {
     succeeds(clone.git(&["push", "-o", "now", "origin", "HEAD:refs/heads/proposals/urgent"]));
     let unseen = approve_as(&server, "second", "urgent", json!({ "commit": commit }));
     assert!(unseen.contains("changed since you reviewed"), "{unseen}");
-    assert!(node.ok(&format!("{SECOND} approve urgent")).contains("Rollout options: now\n"));
+    assert!(
+        node.ok(&node.reviewed(&format!("{SECOND} approve urgent")))
+            .contains("Rollout options: now\n")
+    );
     server.wait_for_log("second skipped the waves");
 }
 
@@ -189,7 +199,10 @@ fn approval_does_not_return_with_its_account() {
     ];
     let create = ["passwd", "--create", "--force", "--role", "administrator", "second"];
     for commands in [demote, [&["users", "delete", "second"], &create]] {
-        assert!(node.ok(&format!("{SECOND} approve {name}")).contains("1 of 2 (second).\n"));
+        assert!(
+            node.ok(&node.reviewed(&format!("{SECOND} approve {name}")))
+                .contains("1 of 2 (second).\n")
+        );
         for command in commands {
             succeeds(server.ecconfigd(command, "secret\n"));
             let listed = checked_json("eccfg proposals", &node.ok("proposals --format json"));
@@ -214,9 +227,12 @@ fn own_commits_cannot_be_approved_in_the_proposal_of_another_account() {
     assert!(node.ok("changes").contains("first: rejected by admin: Too early"));
     assert!(node.fails(1, &format!("{THIRD} approve first")).contains("can no longer be approved"));
     assert!(node.ok("audit").contains("Too early"));
-    assert!(node.fails(1, &format!("{SECOND} approve both")).contains("second is an author"));
+    assert!(
+        node.fails(1, &node.reviewed(&format!("{SECOND} approve both")))
+            .contains("second is an author")
+    );
 
-    let warnings = node.warns(&format!("{THIRD} approve --quiet both"));
+    let warnings = node.warns(&node.reviewed(&format!("{THIRD} approve --quiet both")));
     assert!(warnings.contains("a.txt contains NUL bytes"), "{warnings}");
     assert_eq!(server.revision("default"), 2);
     assert!(!server.bare("default", &["rev-list", "boot"]).contains(&unseen));
@@ -246,10 +262,10 @@ fn change_to_a_subcluster_and_global_is_one_proposal() {
         assert!(printed.contains("one half cannot be updated or deleted"), "{printed}");
     }
     clone.push_file("other.txt", "concurrent\n");
-    let printed = node.ok(&format!("{SECOND} approve global/{name}"));
+    let printed = node.ok(&node.reviewed(&format!("{SECOND} approve global/{name}")));
     assert!(printed.contains("+++ b/a.txt") && printed.contains("+++ b/global/b.txt"), "{printed}");
     assert_eq!(["default", "global"].map(|name| server.revision(name)), [2, 2]);
-    let printed = node.ok(&format!("{THIRD} approve {name}"));
+    let printed = node.ok(&node.reviewed(&format!("{THIRD} approve {name}")));
     assert!(
         printed.ends_with("revision 3 of default.\nCommitted revision 3 of global.\n"),
         "{printed}"
@@ -265,8 +281,8 @@ fn approval_preserves_concurrent_commits() {
         propose(&node, &format!("commit --propose --add-all -m New {file}")).remove(0)
     });
     server.git().clone_of("default").push_file("b.txt", "other\n");
-    node.ok(&format!("{SECOND} approve {}", names[0]));
-    let printed = node.fails(1, &format!("{SECOND} approve {}", names[1]));
+    node.ok(&node.reviewed(&format!("{SECOND} approve {}", names[0])));
+    let printed = node.fails(1, &node.reviewed(&format!("{SECOND} approve {}", names[1])));
     assert!(printed.contains("b.txt has changed since"), "{printed}");
     let clone = server.git().clone_of("default");
     assert_eq!([clone.read("a.txt"), clone.read("b.txt")], ["proposed\n", "other\n"]);

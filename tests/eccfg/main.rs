@@ -13,6 +13,7 @@ mod concurrent_edits;
 mod concurrent_status;
 mod confirmation;
 mod connecting;
+mod consent;
 mod crash;
 mod damaged;
 mod default_plan;

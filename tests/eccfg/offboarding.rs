@@ -50,7 +50,7 @@ fn removing_an_account_shows_and_ends_all_that_it_has_created() {
     node.ok(&format!("{CONTRACTOR} -q token create --node mta9"));
     propose(&clone_with(&server, "contractor", token.trim()), "own");
     propose(&server.git().clone_of("default"), "relay");
-    node.ok(&format!("{CONTRACTOR} approve relay"));
+    node.ok(&node.reviewed(&format!("{CONTRACTOR} approve relay")));
     assert!(
         node.fails(3, &format!("{CONTRACTOR} audit")).contains("the account is limited to default")
     );
@@ -81,7 +81,7 @@ fn removing_an_account_shows_and_ends_all_that_it_has_created() {
     succeeds(as_root(&server, "account add --role administrator --force contractor"));
     assert_eq!(server.curl("/tokens").send().json(), json!([]));
     assert_eq!(server.curl("/join-tokens").send().json(), json!([]));
-    assert!(node.fails(1, "approve own").contains("is no longer valid"));
+    assert!(node.fails(1, &node.reviewed("approve own")).contains("is no longer valid"));
     assert_eq!(
         server.curl("/subclusters/default/proposals/relay").send().json()["approved_by"],
         json!([])
@@ -136,11 +136,12 @@ fn one_person_cannot_approve_through_a_program_or_a_second_account() {
 
     let program = clone_with(&server, "ci", token.trim());
     propose(&program, "relay");
-    assert!(node.warns("approve relay").contains("needs one more approval"));
-    let denial = node.fails(1, "-u deputy -p plum-Kettle-7-orbit-Wren approve relay");
+    assert!(node.warns(&node.reviewed("approve relay")).contains("needs one more approval"));
+    let denial =
+        node.fails(1, &node.reviewed("-u deputy -p plum-Kettle-7-orbit-Wren approve relay"));
     assert!(denial.contains("deputy and admin count as one person"), "{denial}");
     assert_eq!(server.revision("default"), revision);
-    node.warns(&format!("{CONTRACTOR} approve relay"));
+    node.warns(&node.reviewed(&format!("{CONTRACTOR} approve relay")));
     assert_eq!(server.revision("default"), revision + 1);
 
     node.ok("account role deputy reader");

@@ -313,7 +313,9 @@ fn retry_on_a_new_node_and_undo_of_an_exposure_may_close_a_port() {
     for content in ["250 550 SIZE", "250 550 DSN"] {
         site.clone.push_file("a.conf", content);
         // The undo is still baking, so the commit would wait.
-        assert!(site.eccfg(&["rollout", "promote"]).output().unwrap().status.success());
+        let revision = site.clone.git(&["rev-list", "--count", "HEAD"]).stdout;
+        let revision = str::from_utf8(&revision).unwrap().trim();
+        assert!(site.eccfg(&["rollout", "promote", revision]).output().unwrap().status.success());
         site.eccfg(&["pull"]).envs(variables).output().unwrap();
         assert_eq!(site.loaded(), content);
     }

@@ -27,7 +27,7 @@ fn retry_takes_effect_when_the_proposal_is_approved() {
     stop_a_change(&server, &node);
     propose_fix(&server, &["retry"]);
     assert!(node.ok("rollout").contains("stopped"));
-    let printed = node.ok(&format!("approve fix {SECOND}"));
+    let printed = node.ok(&node.reviewed(&format!("approve fix {SECOND}")));
     assert!(printed.contains("will roll out in waves"), "{printed}");
 }
 
@@ -35,7 +35,7 @@ fn retry_takes_effect_when_the_proposal_is_approved() {
 fn proposal_stays_urgent() {
     let (server, node) = site("rollout { freeze = yes }");
     propose_fix(&server, &["now"]);
-    node.ok(&format!("approve fix {SECOND}"));
+    node.ok(&node.reviewed(&format!("approve fix {SECOND}")));
     node.ok("pull");
     assert!(node.has("fix.txt"));
 }
@@ -83,7 +83,7 @@ fn wait_fails_if_the_approval_commits_nothing() {
     let (server, node) = site("approval { required = 1 }");
     let tomorrow = format_utc("%FT%TZ", unix_now() + 24 * 60 * 60);
     propose_fix(&server, &[&format!("at={tomorrow}")]);
-    let printed = node.fails(1, &format!("approve fix --wait {SECOND}"));
+    let printed = node.fails(1, &node.reviewed(&format!("approve fix --wait {SECOND}")));
     assert!(printed.contains("your approval was recorded"), "{printed}");
 }
 
@@ -99,7 +99,7 @@ fn approval_ignores_no_option_in_silence() {
     let misspelled = json!({ "commit": "1".repeat(40), "options": ["nwo"] });
     let response = server.curl("/subclusters/default/proposals/fix").json("POST", misspelled);
     assert!(String::from_utf8(response.body).unwrap().contains("unknown push option"));
-    let printed = node.warns(&format!("approve fix --now {SECOND}"));
+    let printed = node.warns(&node.reviewed(&format!("approve fix --now {SECOND}")));
     assert!(printed.contains("your options have no effect"), "{printed}");
 }
 
@@ -119,8 +119,8 @@ fn approver_needs_full_write_access_to_change_the_pace() {
     let (server, node) = site("rollout { freeze = yes }\nwriters \"*\" { accounts = ( admin ) }");
     propose_fix(&server, &[]);
     for option in ["--now", "--retry"] {
-        let printed = fails(node.run(&format!("approve fix {option} {SECOND}")));
+        let printed = fails(node.run(&node.reviewed(&format!("approve fix {option} {SECOND}"))));
         assert!(printed.contains("may not advance rollouts"), "{printed}");
     }
-    succeeds(node.run(&format!("approve fix {SECOND}")));
+    succeeds(node.run(&node.reviewed(&format!("approve fix {SECOND}"))));
 }

@@ -17,9 +17,11 @@ static MAIL_SERVERS: Mutex<()> = Mutex::new(());
 /// A node mta1, and a clone to push from.
 fn site() -> (Server, Clone, Machine) {
     let server = Server::start();
+    let clone = server.git().clone_of("default");
+    // No restart follows from a comparison with nothing but samples.
+    clone.push_file("default/common.conf", "# Not the sample\n");
     let machine = Machine::of(&server);
     machine.write_etc("cluster.boot", "cluster_name=default\nnode_name=mta1\n");
-    let clone = server.git().clone_of("default");
     (server, clone, machine)
 }
 
@@ -53,7 +55,7 @@ fn failing_restart_command_rejects_only_the_release_that_needs_it() {
     let _alone = MAIL_SERVERS.lock();
     let server = Server::start();
     let clone = server.git().clone_of("default");
-    clone.push_file("default/site.txt", "not the templates\n");
+    clone.push_file("default/common.conf", "# Not the sample\n");
     server
         .git()
         .clone_of("global")
@@ -73,7 +75,7 @@ fn failing_restart_command_rejects_only_the_release_that_needs_it() {
 fn node_restarts_in_its_wave_and_again_when_it_leaves_the_release() {
     let _alone = MAIL_SERVERS.lock();
     let server = Server::start();
-    server.git().clone_of("default").push_file("default/site.txt", "not the templates\n");
+    server.git().clone_of("default").push_file("default/common.conf", "# Not the sample\n");
     let machine = Machine::new(&server);
     machine.bootstrap("--node-name mta1");
     let file = machine.conf.join(ROOT);
@@ -118,7 +120,7 @@ fn node_restarts_in_its_wave_and_again_when_it_leaves_the_release() {
     // Without its waves, the option restarts nothing. Neither may the abort of a later, unrelated change.
     let restarts = started();
     succeeds(machine.run("rollout retry"));
-    succeeds(machine.run("rollout promote"));
+    machine.promote();
     clone.push_file("default/notes.txt", "harmless\n");
     eventually("the node has the unrelated change", || {
         machine.run("pull --auto");
@@ -196,11 +198,11 @@ fn templates_cause_no_restart_on_a_node_with_only_other_services() {
 #[test]
 fn options_of_other_nodes_are_not_reported() {
     let (_server, clone, machine) = site();
-    clone.push_file("mta2/ecelerity.conf", "SpoolBase = \"/mta2\"\n");
+    clone.push_file("mta2/ecelerity.conf", with_spool(&machine, "/mta2"));
     machine.ok("pull");
-    clone.push_file("mta1/ecelerity.conf", "SpoolBase = \"/mta1\"\n");
+    clone.push_file("mta1/ecelerity.conf", with_spool(&machine, "/mta1"));
     let printed = machine.warns("pull");
-    assert!(printed.contains("to apply SpoolBase (mta1/ecelerity.conf:1)\n"), "{printed}");
+    assert!(printed.contains("to apply SpoolBase (mta1/ecelerity.conf:18)\n"), "{printed}");
     assert!(!printed.contains("mta2"), "{printed}");
 }
 

@@ -69,7 +69,7 @@ fn name_of_a_committed_proposal_cannot_be_captured_from_another_subcluster() {
     let (server, node) = site("rollout { bake = 0 }");
     node.write("a", "proposed\n");
     let name = propose(&node);
-    node.ok(&format!("{SECOND} approve {name}"));
+    node.ok(&node.reviewed(&format!("{SECOND} approve {name}")));
     node.ok("pull");
     node.ok("rollout wait");
     node.ok("subcluster create west");

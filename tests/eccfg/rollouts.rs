@@ -422,7 +422,7 @@ fn freeze_holds_back_everything_but_an_undo_and_now() {
     succeeds(site.clone.git(&["push", "-o", "now"]));
     site.pull(1);
     assert_eq!(site.files()[1], "first", "an urgent change must not take the frozen one along");
-    site.nodes[1].ok("rollout promote");
+    site.nodes[1].promote();
     site.pull_all();
     assert_eq!(site.files(), ["urgent"; 3]);
     site.nodes[0].ok("rollback --yes 2");
@@ -675,10 +675,6 @@ fn stop_in_deleted_subcluster() -> (Server, Machine) {
     west.write("global/shared.txt", "bad\n");
     west.ok("commit --add-all -m Both");
     west.ok("rollout abort");
-    assert!(
-        node.warns("subcluster copy --quiet --dry-run west default")
-            .contains("a stop holds back in west")
-    );
     succeeds(node.run("subcluster delete --yes west"));
     (server, node)
 }
@@ -902,7 +898,7 @@ fn undo_of_a_stop_does_not_revert_an_undo_unasked() {
     node.ok("undo --yes");
     succeeds(site.clone.git(&["pull", "--quiet"]));
     site.clone.push_file("b.conf", "other\n");
-    node.ok("rollout promote");
+    node.promote();
     node.ok("rollout abort");
     assert!(node.fails(1, "undo --yes").contains("revision 4 of default has stopped"));
     succeeds(node.run("undo --yes 5"));

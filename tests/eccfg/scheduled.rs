@@ -260,9 +260,10 @@ fn change_waits_for_its_time_and_needs_its_approvals_by_then() {
     node.write("relay/approved.txt", "new\n");
     let approved = name_in(&node.fails(11, &commit(&at)));
     assert!(
-        node.fails(1, &format!("{SECOND} approve --now {approved}")).contains("only the author")
+        node.fails(1, &node.reviewed(&format!("{SECOND} approve --now {approved}")))
+            .contains("only the author")
     );
-    let printed = succeeds(node.run(&format!("{SECOND} approve {approved}")));
+    let printed = succeeds(node.run(&node.reviewed(&format!("{SECOND} approve {approved}"))));
     assert!(
         printed.contains("Scheduled for: ") && printed.contains("It stays scheduled"),
         "{printed}"

@@ -21,7 +21,7 @@ fn committer_is_warned_about_a_secret_key_that_does_not_fit() {
         succeeds(run_with_input(&mut command, key.serialize_pem()));
     };
     let commit = || {
-        let output = node.run("commit -m change");
+        let output = node.run("commit --yes -m change");
         assert!(output.status.success(), "{}", text(&output));
         text(&output)
     };
@@ -54,7 +54,7 @@ fn committer_is_warned_about_a_secret_key_that_does_not_fit() {
     let clone = server.git().clone_of("default");
     clone.write("default/private.age", encrypted("hunter2"));
     succeeds(clone.git(&["commit", "--all", "--message", "change"]));
-    let pushed = text(&clone.git(&["push"]));
+    let pushed = text(&clone.git(&["push", "-o", "allow=wrong-key"]));
     assert!(pushed.contains("is a secret without a usable private key"), "{pushed}");
     assert!(!pushed.contains("hunter2"), "{pushed}");
 

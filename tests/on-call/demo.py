@@ -39,7 +39,9 @@ class Demo(Server):
 
     def approve(self):
         """Approves the proposal, which makes the updated nodes defer mail."""
-        self.eccfg(self.root / "stg02", "approve", self.proposal())
+        name = self.proposal()
+        digest = self.get(f"/subclusters/staging/proposals/{name}")["digest"]
+        self.eccfg(self.root / "stg02", "approve", name, "--digest", digest)
 
     def rollout_state(self, subcluster):
         return self.get(f"/subclusters/{subcluster}/rollout")["state"]

@@ -58,6 +58,11 @@ class Changes(TestCase):
         self.assertRegex(browser.text, r'(?s)Problems in default/ecelerity.conf.*3\s+Pathway = "internal"\s+warning: ')
         self.assertEqual((browser.text.count("warning: "), browser.all(".gutter .marked")), (1, []))
 
+    def test_preview_acknowledges_the_risks_that_it_shows(self):
+        browser = self.browser.open("/console/edit?s=default&path=default/common.conf")
+        self.assertIn("stops all delivery", browser.fill(content="Suspend_Delivery = true\n", message="Suspend").press("Preview").text)
+        self.assertIn("Revision 2 of default", browser.press("Commit").text)
+
     def test_edit_keeps_a_password_without_showing_it(self):
         self.server.commit("default", {"a.conf": 'smpp_smsc_password = "hidden-word"\n'})
         for page in ["edit?", "delete?", "rename?to=b.conf&", "revert?r=2&", "rollback?r=1&", "blame?"]:

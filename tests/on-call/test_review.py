@@ -83,9 +83,9 @@ class Review(TestCase):
 
     def test_review_and_approval_take_two_clicks(self):
         changed = RAISED.replace("false", "true") + "Retry_Intervall = 600\n"
-        propose(self.server, {MAIN: changed})
+        propose(self.server, {MAIN: changed}, options=["allow=open-relay,unknown-option"])
         browser = self.browser().press("Review")
-        self.assertRegex(browser.text, "(?s)1 risk.*open relay.*1 diagnostic.*did you mean")
+        self.assertRegex(browser.text, "(?s)2 risks.*open relay.*did you mean")
         self.assertRegex(browser.text, r"max_outbound_connections\s+6\s+10\s+default/ecelerity.conf:7")
         self.assertEqual([mark.text for mark in browser.all("mark")][:2], ["6", "10"])
         self.assertIn("/console/revision?s=default&r=3", browser.press("Approve").current_url)
@@ -141,7 +141,7 @@ class Review(TestCase):
         conf = root / "opt/msys/ecelerity/etc/conf"
         (conf / MAIN).write_text(RAISED + 'include "shared.conf"\n')
         (conf / "global/shared.conf").write_text("Retry_Intervall = 600\n")
-        self.server.eccfg(root, "commit", "--add-all", "-m", "Both", code=11)
+        self.server.eccfg(root, "commit", "--add-all", "--yes", "-m", "Both", code=11)
         browser = self.browser("netops").open("/console/changes")
         self.assertEqual(browser.text.count("default and global"), 1)
         self.assertRegex(browser.press("Review").text, "(?s)did you mean.*global/shared.conf:1.*include.*Retry_Intervall")

@@ -82,7 +82,7 @@ fn client_without_side_band_gets_a_one_line_reason() {
 fn warnings_are_reported_and_accepted() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
-    let stderr = accepted(push(&clone, "default/notes.conf", "Max_Retrys = 5\n", &[]));
+    let stderr = accepted(push(&clone, "default/notes.conf", "Max_Retries = many\n", &[]));
     assert!(stderr.contains("remote: warning["), "{stderr}");
     assert!(stderr.contains("Committed revision 2."), "{stderr}");
     assert!(server.log().contains(
@@ -113,7 +113,7 @@ fn previously_live_files_can_be_restored() {
     accepted(push(&clone, path, UNCLOSED, &["-o", "force-invalid=first"]));
     accepted(push(&clone, path, CLOSED, &[]));
     let stderr = accepted(push(&clone, path, UNCLOSED, &[]));
-    assert!(stderr.contains("this change restores an earlier revision"), "{stderr}");
+    assert!(stderr.contains("this change restores a stable revision"), "{stderr}");
     assert!(server.log().contains("revision 4 of default was committed with validation warnings"));
     rejected(push(&clone, path, &format!("{UNCLOSED}a : 1\n"), &[]));
 }
@@ -212,20 +212,19 @@ fn too_many_files_switch_off_neither_refused_risks_nor_the_validation_of_global(
 }
 
 #[test]
-fn removing_an_included_file_warns() {
+fn removing_an_included_file_is_a_risk() {
     let server = Server::start();
     let global = server.git().clone_of("global");
     let clone = server.git().clone_of("default");
     accepted(push(&global, "shared.conf", "# For all\n", &[]));
-    // This replaces the initial main file with its listeners and its logger.
-    let include = "include \"shared.conf\"\ninclude \"own.conf\"\n\
-                   # eccfg: allow no-listener\n# eccfg: allow removed-feature\n";
+    let include = "include \"shared.conf\"\ninclude \"own.conf\"\n";
     clone.write("default/own.conf", "# For this subcluster\n");
     let stderr = accepted(push(&clone, "default/ecelerity.conf", include, &[]));
     assert!(!stderr.contains("warning"), "{stderr}");
     fs::remove_file(global.path.join("shared.conf")).unwrap();
     global.commit("Remove the shared file");
-    let stderr = text(&global.git(&["push"]));
+    assert!(fails(global.git(&["push"])).contains("unacknowledged risks (missing-include)"));
+    let stderr = text(&global.git(&["push", "-o", "allow=missing-include"]));
     for line in ["In subcluster default:", "warning[missing-include]", "default/ecelerity.conf:1:9"]
     {
         assert!(stderr.contains(line), "{line}: {stderr}");

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ecconfigd_evaluate::{GapCause, Source};
 use ecconfigd_momentum::config::{Code, Diagnostic, Severity, Span, decode, parse};
 use ecconfigd_momentum::masking::{MASK, masked_ranges};
-use ecconfigd_momentum::peers;
+use ecconfigd_momentum::{peers, samples};
 use ecconfigd_settings::{InvalidSettings, Settings};
 
 use super::configuration::{Outline, may_be_foreign, outline};
@@ -20,6 +20,8 @@ pub struct FileAnalysis {
     /// Whether the file has syntax errors and does not resemble the mail server's configuration. Unless a node reads
     /// such a file, it belongs to another program.
     pub may_be_foreign: bool,
+    /// Whether the file is an unchanged packaged sample.
+    pub(super) is_sample: bool,
     /// The input to the cross-file checks.
     pub(super) outline: Outline,
     /// The statements, for the evaluator.
@@ -127,6 +129,7 @@ pub fn analyze(format: Format, content: &[u8]) -> FileAnalysis {
             FileAnalysis { key_file, ..FileAnalysis::default() }
         }
     };
+    analysis.is_sample = samples::is_sample(content);
     mask_quotations(&mut analysis, &text);
     analysis
 }

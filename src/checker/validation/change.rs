@@ -29,12 +29,21 @@ pub fn validate_change(before: &Site, after: &Site, policy: &ValidationSettings)
     let affects_other_files = !after.has_same_references(before, &affected);
     if affects_other_files {
         diagnostics.extend(cross::introduced(before, after, policy).into_iter().filter_map(as_new));
-        let mut risks = risks::introduced(before, after);
-        if before.has_only_global() && after.has_only_global() {
-            risks.retain(|risk| !RISKS_OF_ABSENCE.contains(&risk.diagnostic.code));
-        }
-        diagnostics.extend(risks.into_iter().filter_map(as_new));
     }
+    // A script or a certificate cannot hold the comment, so it counts anywhere in the change. If all files are new,
+    // as in a check of the whole site, that would let one old comment hide every such problem.
+    if !before.files.is_empty() {
+        diagnostics.retain(|found| {
+            !found.is_risk() || !risks::adds_acknowledgment(before, after, found.diagnostic.code)
+        });
+    }
+
+    let mut risks =
+        if affects_other_files { risks::introduced(before, after) } else { Report::default() };
+    if before.has_only_global() && after.has_only_global() {
+        risks.diagnostics.retain(|risk| !RISKS_OF_ABSENCE.contains(&risk.diagnostic.code));
+    }
+    diagnostics.extend(risks.diagnostics.into_iter().filter_map(as_new));
 
     diagnostics.extend(limits::omitted_nodes(before, after).and_then(as_new));
     if let Some(skipped) = limits::still_skipped(before, after, policy) {
@@ -59,7 +68,7 @@ pub fn validate_change(before: &Site, after: &Site, policy: &ValidationSettings)
         let diagnostic = Diagnostic::warning(Span::default(), Code::InvalidSetting, message);
         diagnostics.push(FileDiagnostic { file: SETTINGS_FILE.to_owned(), diagnostic });
     }
-    Report { diagnostics }
+    Report { diagnostics, acknowledged: risks.acknowledged }
 }
 
 /// Reports the new problems within the files at `paths`.
@@ -265,6 +274,7 @@ fn routes_note(changed: Vec<RestartNeeded>) -> Option<FileDiagnostic> {
 
 #[cfg(test)]
 mod tests {
+    use ecconfigd_momentum::samples::DEFAULT_FILES;
     use ecconfigd_settings::Settings;
 
     use super::*;
@@ -276,6 +286,75 @@ mod tests {
         let report = validate_change(&site(before), &site(after), &ValidationSettings::default());
         let diagnostics = report.diagnostics.into_iter().map(|found| found.diagnostic);
         diagnostics.filter(|found| found.code == code).map(|found| found.message).collect()
+    }
+
+    fn change(before: &[(&str, &str)], after: &[(&str, &str)]) -> Report {
+        let before = TestFiles::new(before);
+        let after = before.clone().with(after);
+        validate_change(&before.site(), &after.site(), &ValidationSettings::default())
+    }
+
+    fn risk_codes(report: &Report) -> Vec<Code> {
+        let risks = report.diagnostics.iter().filter(|found| found.is_risk());
+        risks.map(|found| found.diagnostic.code).collect()
+    }
+
+    const MAIN: &str = "default/ecelerity.conf";
+
+    #[test]
+    fn files_that_cannot_be_loaded_are_risks_until_a_comment_is_added() {
+        for (path, text, code) in [
+            (MAIN, "Max_Outbund_Connections = 20", Code::UnknownOption),
+            (MAIN, "Domain \"a.test\" { SpoolBase = \"/a\" }", Code::WrongScope),
+            (MAIN, "include \"missing.conf\"", Code::MissingInclude),
+            (MAIN, "include \"ecelerity.conf\"", Code::IncludeCycle),
+            ("default/policy.lua", "if then", Code::InvalidLua),
+        ] {
+            let before = [(MAIN, "Max_Retries = 5")];
+            assert_eq!(risk_codes(&change(&before, &[(path, text)])), [code]);
+            let comment = format!("# eccfg: allow {code}\nMax_Retries = 5");
+            let commented = [(path, text), ("default/notes.conf", &comment)];
+            assert_eq!(risk_codes(&change(&before, &commented)), []);
+            let with_old_comment = [before[0], commented[1]];
+            assert_eq!(risk_codes(&change(&with_old_comment, &[(path, text)])), [code]);
+        }
+    }
+
+    #[test]
+    fn comment_counts_as_an_acknowledgment_only_for_the_change_that_brings_the_risk() {
+        let text = |value| format!("# eccfg: allow blocked-mail\nSuspend_Delivery = {value}\n");
+        let acknowledged = |before: &str, after: &str| {
+            let report = change(&[(MAIN, before)], &[(MAIN, after)]);
+            assert_eq!(risk_codes(&report), []);
+            Vec::from_iter(report.acknowledged)
+        };
+        assert_eq!(acknowledged("Max_Retries = 5", &text(true)), [Code::BlockedMail]);
+        assert_eq!(acknowledged(&text(false), &text(true)), [Code::BlockedMail]);
+        assert_eq!(acknowledged(&text(true), &(text(true) + "Max_Retries = 5")), []);
+        assert_eq!(acknowledged("Max_Retries = 5", &text(false)), []);
+    }
+
+    #[test]
+    fn nothing_follows_from_a_comparison_with_the_samples() {
+        let samples =
+            Vec::from_iter(DEFAULT_FILES.iter().map(|(name, content)| {
+                (format!("default/{name}"), str::from_utf8(content).unwrap())
+            }));
+        let mut before = Vec::from_iter(samples.iter().map(|(path, text)| (path.as_str(), *text)));
+        before.extend([("global/msgc_server.conf", ""), ("default/notes.txt", "unread")]);
+        let codes = |before: &[(&str, &str)], main| {
+            let found = change(before, &[(MAIN, main)]).diagnostics.into_iter();
+            Vec::from_iter(found.map(|found| found.diagnostic.code))
+        };
+        let own = "SpoolBase = \"/srv/spool\"";
+        assert_eq!(codes(&before, own), []);
+        assert_eq!(codes(&before, "Blackhole = true"), [Code::LostMail]);
+
+        // With a file of its own, the site does run the sample's listener.
+        before.retain(|(path, _)| *path != "default/common.conf");
+        before.push(("default/common.conf", "Max_Retries = 5"));
+        let found = codes(&before, own);
+        assert!(found.contains(&Code::NoListener) && found.contains(&Code::NeedsRestart));
     }
 
     #[test]

@@ -58,7 +58,7 @@ mod tests {
                 Settings::parse(format!("validation {{ {policy} }}").as_bytes()).unwrap();
             let policy = settings.validation.of("west");
             let found = new_private_key("dkim/s1", || Some(old.into()), new.as_bytes(), policy);
-            human(&Report { diagnostics: Vec::from_iter(found) }, &|_| Some(new.into()))
+            human(&Report::from(Vec::from_iter(found)), &|_| Some(new.into()))
         };
         let old = key("Old0");
         let new = key("New0");

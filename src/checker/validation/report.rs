@@ -3,7 +3,7 @@
 use std::cmp::{Ordering, Reverse};
 use std::collections::BTreeSet;
 
-use ecconfigd_momentum::config::{Diagnostic, Severity};
+use ecconfigd_momentum::config::{Code, Diagnostic, Severity};
 use ecconfigd_settings::{InvalidSettings, SETTINGS_FILE};
 
 /// A diagnostic and the file it belongs to.
@@ -16,6 +16,11 @@ pub struct FileDiagnostic {
 }
 
 impl FileDiagnostic {
+    /// Whether this is a warning that the author of the change has to acknowledge.
+    pub fn is_risk(&self) -> bool {
+        self.diagnostic.severity == Severity::Warning && self.diagnostic.code.is_risk()
+    }
+
     /// Orders by file, and then by the position in it.
     pub(crate) fn cmp_position(&self, other: &Self) -> Ordering {
         (&self.file, self.diagnostic.span).cmp(&(&other.file, other.diagnostic.span))
@@ -27,12 +32,20 @@ impl FileDiagnostic {
 pub struct Report {
     /// The diagnostics, grouped by file.
     pub diagnostics: Vec<FileDiagnostic>,
+    /// The codes of the new risks that have no diagnostic, because a comment acknowledges them.
+    pub acknowledged: BTreeSet<Code>,
+}
+
+impl From<Vec<FileDiagnostic>> for Report {
+    fn from(diagnostics: Vec<FileDiagnostic>) -> Self {
+        Self { diagnostics, acknowledged: BTreeSet::new() }
+    }
 }
 
 impl From<InvalidSettings> for Report {
     fn from(invalid: InvalidSettings) -> Self {
         let in_file = |diagnostic| FileDiagnostic { file: SETTINGS_FILE.to_owned(), diagnostic };
-        Self { diagnostics: invalid.errors.into_iter().map(in_file).collect() }
+        Vec::from_iter(invalid.errors.into_iter().map(in_file)).into()
     }
 }
 

@@ -71,7 +71,7 @@ pub use push::undo::{ChangeSelector, RevisionEffect, UndoTarget};
 pub use push::{
     BLOCKED_WARNING, BLOCKS_WARNING, CommitDiagnostic, CommitOutcome, CommitPreview, CommitRequest,
     CommitResponse, ContentEncoding, DELAYED_NOTICE, FileOperation, HELD_BACK_NOTICE,
-    PreviewedFile, PreviewedSubcluster, PushNotice, ROLLOUT_NOTICE, is_held_back,
+    PreviewedFile, PreviewedSubcluster, PushNotice, ROLLOUT_NOTICE, is_held_back, stopped_source,
 };
 pub use report::{NodeReport, Timestamp};
 pub use rollout::{

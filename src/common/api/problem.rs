@@ -76,6 +76,7 @@ error_codes! {
     SecretKeyInUse 409 "The key is current, or a secret still needs it",
     Stale 409 "The branch has moved",
     SubclusterInConflict 409 "The subcluster is in CONFLICT",
+    UnacknowledgedRisk 409 "The change has a risk that its author has not acknowledged",
     TooLarge 413 "The request is too large",
     UnsupportedMediaType 415 "The request has the wrong content type",
     RangeNotSatisfiable 416 "The range is outside the file",

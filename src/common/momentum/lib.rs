@@ -19,6 +19,7 @@ mod line_endings;
 pub mod masking;
 mod node_name;
 pub mod peers;
+pub mod samples;
 mod subversion;
 #[cfg(test)]
 mod tests;

@@ -31,6 +31,9 @@ pub struct ConfigChange<'a> {
     pub is_proposal: bool,
     /// The new tip of the branch.
     pub commit: Id,
+    /// The administrators of `global`, to some of whom the `writers` stanzas leave the settings file. Without any, only
+    /// the stanzas that match the file protect it.
+    pub administrators: &'a [String],
 }
 
 impl ConfigChange<'_> {
@@ -79,8 +82,14 @@ impl ConfigChange<'_> {
         }
 
         let settings = &active.settings;
-        let check_writer =
-            |account: &str| writers::check(settings, self.subcluster, account, paths);
+        let changes_settings = self.subcluster == GLOBAL && paths.iter().any(is_settings_path);
+        let check_writer = |account: &str| {
+            writers::check(settings, self.subcluster, account, paths)?;
+            if changes_settings {
+                writers::check_settings(settings, self.administrators, account)?;
+            }
+            Ok(())
+        };
         match self.source {
             // The rules may be newer than the proposal.
             ChangeSource::Approved(proposal) => {
@@ -148,6 +157,7 @@ mod tests {
             source,
             is_proposal: false,
             commit: Id::ZERO,
+            administrators: &[],
         };
         let paths: Vec<String> = paths.iter().map(|path| path.to_string()).collect();
         change.authorize(&active(text), &paths)
@@ -175,6 +185,7 @@ mod tests {
             source: ChangeSource::Push,
             is_proposal: false,
             commit: Id::ZERO,
+            administrators: &[],
         };
         assert!(change.authorizes_each_commit(&active("invalid {")));
         assert!(!change.authorizes_each_commit(&active("")));
@@ -195,6 +206,7 @@ mod tests {
             source: ChangeSource::Push,
             is_proposal: false,
             commit: Id::ZERO,
+            administrators: &[],
         };
         assert_eq!(push.authorize_revisions(None), Err(PolicyRejection::Renumbers));
         assert_eq!(push.authorize_revisions(Some(2)), Ok(()));

@@ -10,15 +10,24 @@ use crate::access::{self, Action, Actor};
 use crate::{ChangeSource, ConfigChange, PolicyRejection, approval, writers};
 
 /// Explains what happens if the account pushes a valid commit that changes `path` in the subcluster's repository.
-/// `rights` is `None` if the account does not exist.
+/// `rights` is `None` if the account does not exist. For `administrators`, see [`ConfigChange`].
 pub fn explain(
     active: &ActiveSettings,
+    administrators: &[String],
     account: &str,
     rights: Option<&Rights>,
     subcluster: &str,
     path: &str,
 ) -> AccessExplanation {
-    let decision = rights.map(|rights| authorize_push(active, account, rights, subcluster, path));
+    let change = ConfigChange {
+        subcluster,
+        account,
+        source: ChangeSource::Push,
+        is_proposal: false,
+        commit: Id::ZERO,
+        administrators,
+    };
+    let decision = rights.map(|rights| authorize_push(active, &change, rights, path));
     let (verdict, reason) = match decision {
         None => (AccessVerdict::Denied, Some(format!("account {account} does not exist"))),
         Some(Ok(())) => (AccessVerdict::Allowed, None),
@@ -58,22 +67,17 @@ pub fn explain(
 
 fn authorize_push(
     active: &ActiveSettings,
-    account: &str,
+    change: &ConfigChange<'_>,
     rights: &Rights,
-    subcluster: &str,
     path: &str,
 ) -> Result<(), PolicyRejection> {
-    let actor =
-        Actor::Account { name: account, role: rights.role, subclusters: &rights.subclusters };
-    access::authorize(actor, Action::Commit, active)?;
-    actor.check_change(subcluster)?;
-    let change = ConfigChange {
-        subcluster,
-        account,
-        source: ChangeSource::Push,
-        is_proposal: false,
-        commit: Id::ZERO,
+    let actor = Actor::Account {
+        name: change.account,
+        role: rights.role,
+        subclusters: &rights.subclusters,
     };
+    access::authorize(actor, Action::Commit, active)?;
+    actor.check_change(change.subcluster)?;
     change.authorize(active, &[path.to_owned()])
 }
 
@@ -103,7 +107,7 @@ mod tests {
             ("postmaster", None, "west", "a.conf", (Denied, Some(3), None)),
         ] {
             let rights = role.map(|role| Rights { role, ..Rights::ALL });
-            let found = explain(&active, account, rights.as_ref(), subcluster, path);
+            let found = explain(&active, &[], account, rights.as_ref(), subcluster, path);
             let line = |rule: Option<DecidingRule>| Some(rule?.line);
             assert_eq!(found.reason.is_some(), found.verdict == Denied);
             assert_eq!((found.verdict, line(found.writers), line(found.approval)), expected);

@@ -3,6 +3,7 @@
 //! | file | decision |
 //! |---|---|
 //! | [`approval`] | whether a change needs approval |
+//! | [`risks`] | whether the risks of a change are acknowledged |
 //! | [`proposal`] | who may approve, and which approvals still count |
 //! | [`schedule`] | whether a scheduled change is deployed or cancelled |
 //! | [`writers`] | who may change which files |
@@ -32,6 +33,7 @@ mod lifecycle;
 mod pattern_tests;
 pub mod proposal;
 mod rejection;
+pub mod risks;
 pub mod roles;
 pub mod running;
 pub mod schedule;

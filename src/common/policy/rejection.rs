@@ -26,6 +26,10 @@ pub enum PolicyRejection {
         pattern: String,
         writers: Vec<String>,
     },
+    ProtectedSettings {
+        account: String,
+        writers: Vec<String>,
+    },
     SettingsLocked(SettingsProblem),
     ProtectedSubcluster {
         action: &'static str,
@@ -170,6 +174,11 @@ impl ToMessage for PolicyRejection {
                 "{account} is not allowed to change {} ({SETTINGS_FILE} restricts {} to {})",
                 path.escape_debug(),
                 pattern.escape_debug(),
+                writers.join(", ").escape_debug()
+            )),
+            Self::ProtectedSettings { account, writers } => Message::new(format!(
+                "{account} is not allowed to change {SETTINGS_FILE} (its writers stanzas leave it \
+                 to {})",
                 writers.join(", ").escape_debug()
             )),
             Self::SettingsLocked(problem) => Message::new(problem.to_string()),
@@ -356,6 +365,7 @@ impl From<PolicyRejection> for Problem {
         let code = match rejection {
             NeedsApproval { .. } => ErrorCode::ApprovalRequired,
             NotAWriter { .. }
+            | ProtectedSettings { .. }
             | Renumbers
             | ChangesNoFile
             | SeveralRevisions { .. }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use ecconfigd_momentum::GLOBAL;
-use ecconfigd_settings::{RulePattern, Settings};
+use ecconfigd_settings::{RulePattern, SETTINGS_NAME, Settings};
 
 use crate::PolicyRejection;
 
@@ -72,6 +72,50 @@ pub fn check(
     Ok(())
 }
 
+/// Authorizes an account to change the settings file, with which it could remove any stanza that restricts it.
+///
+/// # Errors
+/// [`PolicyRejection::ProtectedSettings`] if the stanzas leave the file to other accounts.
+pub(crate) fn check_settings(
+    settings: &Settings,
+    administrators: &[String],
+    account: &str,
+) -> Result<(), PolicyRejection> {
+    let writers = settings_writers(settings, administrators);
+    if writers.is_empty() || writers.contains(account) {
+        return Ok(());
+    }
+    Err(PolicyRejection::ProtectedSettings {
+        account: account.to_owned(),
+        writers: writers.into_iter().map(str::to_owned).collect(),
+    })
+}
+
+/// The administrators whom no stanza restricts, except before one that grants them the settings file. Somebody has to
+/// be able to change the rules, so if there are none, those of the first stanza may. Empty if no stanza lists any.
+fn settings_writers<'a>(settings: &'a Settings, administrators: &[String]) -> BTreeSet<&'a str> {
+    let is_unrestricted = |account: &&str| {
+        rules(settings, account)
+            .find(|rule| {
+                !rule.is_grant || rule.pattern.grants(GLOBAL, SETTINGS_NAME, &settings.subclusters)
+            })
+            .is_none_or(|rule| rule.is_grant)
+    };
+    let is_allowed = |account: &&str| {
+        deciding_rule(settings, GLOBAL, account, SETTINGS_NAME).is_none_or(|rule| rule.is_grant)
+    };
+    let listed = settings.writers.iter().map(|(_, stanza)| {
+        stanza.accounts.iter().filter(|name| administrators.contains(name)).map(String::as_str)
+    });
+    let unrestricted = listed.clone().flatten().filter(is_unrestricted).collect();
+    let by_stanza = listed.map(|accounts| accounts.filter(is_allowed).collect());
+    [unrestricted]
+        .into_iter()
+        .chain(by_stanza)
+        .find(|all: &BTreeSet<_>| !all.is_empty())
+        .unwrap_or_default()
+}
+
 /// The restrictions that could apply in the subcluster, and that no later grant of all its files overrides.
 fn restrictions<'a>(
     settings: &'a Settings,
@@ -129,6 +173,32 @@ mod tests {
             writers "lists/secret?" { accounts = ( admin ) }"#;
         assert!(may_change(text, "west:lists/a") && may_change(text, "west:mta[1]/a"));
         assert!(!may_change(text, "west:mta1/a") && !may_change(text, "west:lists/secret1"));
+    }
+
+    #[test]
+    fn every_stanza_protects_the_settings_and_none_locks_everybody_out() {
+        // Each stanza is a pattern and its accounts.
+        for (stanzas, expected) in [
+            ("", "admin east west"),
+            ("relay.txt admin", "admin"),
+            ("relay.txt nobody", "admin east west"),
+            ("* admin west, *.key admin", "admin"),
+            ("west/* admin west, east/* admin east", "admin"),
+            ("relay.txt admin, global/ecconfigd.conf west", "west"),
+            ("west/* west, east/* east", "west"),
+            ("west/* west, global admin, east/* east", "admin"),
+        ] {
+            let stanzas = stanzas.split(", ").filter_map(|stanza| stanza.split_once(' '));
+            let text = Vec::from_iter(stanzas.map(|(pattern, accounts)| {
+                format!("writers \"{pattern}\" {{ accounts = ( {accounts} ) }}")
+            }));
+            let mut settings = Settings::parse(text.join("\n").as_bytes()).unwrap();
+            settings.subclusters = ["east", "global", "west"].map(String::from).into();
+            let all = ["admin", "east", "west"].map(String::from);
+            let mut allowed = all.to_vec();
+            allowed.retain(|account| check_settings(&settings, &all, account).is_ok());
+            assert_eq!(allowed.join(" "), expected, "{text:?}");
+        }
     }
 
     #[test]

@@ -464,7 +464,7 @@ stanza! {
 
 stanza! {
     /// `writers "PATTERN" { ... }` restricts [who may change](approvals.md#writers) the files that the pattern matches.
-    /// If several stanzas match a file, the last one applies.
+    /// If several stanzas match a file, the last one applies. Each stanza also protects the settings file.
     "writers" => WriterSettings {
         /// The administrators who may change the files or propose a change. Required.
         "accounts" => accounts: Arc<[String]> = texts("account names"),

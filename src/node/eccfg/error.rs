@@ -48,6 +48,11 @@ pub enum Error {
     NotInEffect(Message),
     /// The text says what was left alone.
     Unconfirmed(&'static str),
+    /// Nobody can be asked, and the command line does not name what its user has seen. `command` does.
+    Unreviewed {
+        summary: &'static str,
+        command: String,
+    },
     /// Another error, whose own hints do not fit the situation.
     WithHints {
         error: Box<Error>,
@@ -100,6 +105,9 @@ impl ToMessage for Error {
                     .note(*outcome)
                     .hint("to proceed without confirmation, add `--yes`")
             }
+            Self::Unreviewed { summary, command } => Message::new(*summary)
+                .note("nothing was changed")
+                .hint(format!("to proceed with the changes above, run `{command}`")),
             Self::WithHints { error, hints } => error.to_cause().hints(hints),
             Self::Usage(message) => message.clone(),
             Self::NoSuchRevision { name, newest } => {
@@ -208,7 +216,8 @@ impl Error {
             )
             | Self::Worktree(Rejected(_)) => 9,
             Self::InvalidFiles(_) | Self::InvalidCommit | Self::InvalidSettings => 10,
-            Self::Refused(_) | Self::Agent(_) | Self::Worktree(_) | Self::Unconfirmed(_) => 1,
+            Self::Refused(_) | Self::Agent(_) | Self::Worktree(_) => 1,
+            Self::Unconfirmed(_) | Self::Unreviewed { .. } => 1,
             Self::NoSuchRevision { .. }
             | Self::BeforeFirstRevision { .. }
             | Self::NoSuchPath { .. }
@@ -223,7 +232,9 @@ impl Error {
     /// The code for scripts, as listed in docs/json.md: the server's if there is one.
     fn code(&self) -> &'static str {
         let code = match self {
-            Self::Unconfirmed(_) | Self::Undecided(_) => return "confirmation-required",
+            Self::Unconfirmed(_) | Self::Unreviewed { .. } | Self::Undecided(_) => {
+                return "confirmation-required";
+            }
             Self::Remote(error) if error.is_outcome_unknown() => ErrorCode::OutcomeUnknown,
             Self::Remote(client::Error::Stale { .. }) => ErrorCode::Stale,
             Self::Remote(client::Error::NeedsApproval(_)) => ErrorCode::ApprovalRequired,

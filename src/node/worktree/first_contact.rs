@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use ecconfigd_base::message::{Message, ToMessage, log_warning};
-use ecconfigd_git::first_revision::is_from_templates;
+use ecconfigd_git::first_revision::{is_from_templates, returns_to_samples};
 use ecconfigd_settings::SETTINGS_FILE;
 use git2::Oid;
 
@@ -110,6 +110,13 @@ impl WorkingCopy {
             }
         }
         Ok(true)
+    }
+
+    /// Whether a release has only samples for the mail server: it is untouched, or would bring them back.
+    pub fn has_only_samples(&self, commits: &[Oid]) -> Result<bool, Error> {
+        let own = self.own_checkout();
+        Ok(self.is_untouched_templates(commits)?
+            || returns_to_samples(&own.repository, self.head(own)?, commits[0])?)
     }
 
     /// Revision 1 of each checkout. This reads their whole history.

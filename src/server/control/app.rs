@@ -150,6 +150,27 @@ impl ClusterFacts for App {
         Some(crate::rollouts::state_of(self, subcluster)?.released())
     }
 
+    fn was_stable(&self, subcluster: &str, commit: Id) -> bool {
+        crate::rollouts::reached_by(self, subcluster).iter().all(|reached| {
+            crate::rollouts::state_of(self, reached).is_some_and(|state| {
+                let mut releases =
+                    state.history.iter().map(|record| record.base).chain([state.stable]);
+                releases.any(|release| release.half(subcluster).commit == commit)
+            })
+        })
+    }
+
+    fn has_safe_defaults(&self) -> bool {
+        self.log.state().has_safe_defaults()
+    }
+
+    fn settings_administrators(&self) -> Vec<String> {
+        let state = self.log.state();
+        let accounts = state.accounts.iter().filter(|_| state.has_safe_defaults());
+        let of_global = accounts.filter(|(_, account)| account.rights.administers(GLOBAL));
+        of_global.map(|(name, _)| name.clone()).collect()
+    }
+
     fn rules_generation(&self) -> u64 {
         self.log.state().rules_generation()
     }

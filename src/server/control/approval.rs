@@ -293,6 +293,7 @@ fn with_options(app: &App, review: &Review, added: &ChangeOptions) -> Result<Cha
     }
     options.now |= added.now;
     options.retry |= added.retry;
+    options.allowed_risks.extend(added.allowed_risks.iter().cloned());
     Ok(options)
 }
 

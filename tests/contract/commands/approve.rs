@@ -17,15 +17,21 @@ fn commit_becomes_a_proposal_that_only_another_administrator_can_approve() {
     let proposals = node.ok("proposals");
     assert!(proposals.contains("New relay") && !proposals.contains("free.txt"), "{proposals}");
     let listed = checked_json("eccfg proposals", &node.ok("proposals --format json"));
-    assert!(node.fails(1, &format!("approve {name}")).contains("admin is an author"));
+    assert!(
+        node.fails(1, &node.reviewed(&format!("approve {name}"))).contains("admin is an author")
+    );
     let by_node = server.curl_as("ecuser", &format!("/subclusters/default/proposals/{name}"));
     assert_eq!(by_node.json("POST", json!({ "commit": listed[0]["commit"] })).status, 403);
     let approve = format!("{SECOND} approve {name}");
     let (code, shown) = node.interact(&approve, &[("Approve this proposal? (y/n) ", "n")]);
     assert!(code == Some(1) && shown.contains("+new ") && !shown.contains("\x1b[2J"), "{shown}");
+    // The name alone does not say what was reviewed, because the author can replace the proposal.
+    let refusal = node.fails(1, &format!("{approve} --yes --quiet"));
+    assert!(refusal.contains("+new "), "{refusal}");
     assert_eq!(server.revision("default"), 2);
 
-    let approved = node.run(&approve);
+    let (_, hint) = refusal.split_once("run `eccfg approve ").unwrap();
+    let approved = node.run(&format!("{SECOND} approve {}", hint.split('`').next().unwrap()));
     assert!(String::from_utf8_lossy(&approved.stderr).contains("relay/a.txt contains control"));
     assert!(succeeds(approved).ends_with("Committed revision 3 of default.\n"));
     assert_eq!(server.bare("default", &["branch"]), "* boot\n");

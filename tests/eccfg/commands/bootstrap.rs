@@ -131,7 +131,7 @@ fn existing_files_are_untouched_and_no_sample_hides_them() {
     run_hint(&machine, commit);
     machine.assert_clean();
     let next = Machine::of(&server);
-    next.warns("pull");
+    next.ok("pull");
     assert_eq!(next.files(), machine.files());
     assert_eq!(next.read("default/ecelerity.conf"), OWN_MAIN_FILE);
 }

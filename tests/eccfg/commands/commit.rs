@@ -205,9 +205,9 @@ fn commit_prompts_for_each_file_and_once_per_new_directory() {
     machine.write("n1/a.conf", "a\n");
     machine.write("n1/b/c.conf", "c\n");
     machine.write("other.conf", "no\n");
-    machine.remove("default/common.conf");
+    machine.remove("default/ecelerity-cluster.conf");
     let replies = [
-        ("Delete default/common.conf? (y/n) ", "y"),
+        ("Delete default/ecelerity-cluster.conf? (y/n) ", "y"),
         ("Add n1? (y/n) ", "y"),
         ("Add other.conf? (y/n) ", "n"),
         ("Commit message: ", "A reason"),

@@ -68,11 +68,14 @@ fn force_invalid_commits_and_does_not_block_later_commits() {
 }
 
 #[test]
-fn rollback_to_an_invalid_revision_is_allowed() {
+fn rollback_to_an_invalid_revision_that_was_stable_is_allowed() {
     let server = Server::start();
+    let clone = server.git().clone_of("default");
+    clone.write("default/common.conf", UNCLOSED);
+    clone.commit("Listen");
+    assert!(clone.git(&["push", "-o", "force-invalid=urgent"]).status.success());
+    // Without nodes, it is stable at once.
     let machine = Machine::of(&server);
-    machine.write("default/common.conf", UNCLOSED);
-    machine.warns("commit -m Listen --force-invalid 'urgent'");
     machine.commit_file("default/common.conf", "Relay_Hosts = ( \"10.0.0.0/8\" )\n");
     let shown = machine.warns("rollback --yes 2");
     assert_eq!(count(&shown, "unclosed-bracket"), 1, "{shown}");
@@ -96,6 +99,7 @@ fn validation_can_be_disabled_in_the_settings() {
 fn commit_notes_changes_that_need_a_restart() {
     let server = Server::start();
     let machine = Machine::of(&server);
+    machine.commit_file("default/common.conf", "# The site's own\n");
     let changed = machine.read("default/ecelerity.conf").replace("/var/spool/ecelerity", "/spool");
     machine.write("default/ecelerity.conf", changed);
     let shown = machine.warns("commit -m Move");

@@ -276,7 +276,7 @@ fn service_is_reverted_while_var_is_full() {
     site.node.add_service("filter");
     site.clone.write("default/filter/rules", "good\n");
     site.deploy("a2");
-    site.node.ok("rollout promote");
+    site.node.promote();
     site.clone.write("default/filter/rules", "stopped\n");
     site.deploy("a3");
     site.node.ok("rollout abort");

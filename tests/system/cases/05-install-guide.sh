@@ -13,8 +13,7 @@ secret='correct horse battery staple'
 # The responses to a block's prompts.
 responses_for() { # BLOCK
     ! grep -qE ' (passwd|bootstrap) ' "$1" || printf '%s\n' "$secret" "$secret"
-    # The mail server's file lacks the listeners of the sample, which needs a confirmation.
-    ! grep -q ' commit ' "$1" || printf '%s\n' "$secret" y
+    ! grep -q ' commit ' "$1" || printf '%s\n' "$secret"
 }
 version() {
     # shellcheck disable=SC2016 # dpkg-query expands it

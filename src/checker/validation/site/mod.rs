@@ -31,7 +31,9 @@ pub use restarts::{RestartNeeded, is_read_only_at_start, may_need_restart, resta
 pub use risks::smtp_listeners;
 
 use ecconfigd_base::secret_path::SUFFIX;
-use ecconfigd_evaluate::{Configuration, Configurations, NodeProfile, NodeWithoutDirectory};
+use ecconfigd_evaluate::{
+    Configuration, Configurations, NodeProfile, NodeSet, NodeWithoutDirectory,
+};
 use ecconfigd_momentum::answers::Product;
 
 use self::limits::{MAX_ANALYZED_BYTES, is_always_analyzed, skipped};
@@ -251,6 +253,22 @@ impl Site {
             Product::MailServer => self.configuration(),
             Product::Manager => self.manager_configuration(),
         }
+    }
+
+    /// The nodes on which a program reads nothing but unchanged samples. What they really run is unknown, so a
+    /// comparison says nothing about them.
+    fn nodes_with_samples(&self, product: Product) -> NodeSet {
+        let mut with_samples = NodeSet::default();
+        let mut with_own = NodeSet::default();
+        let files = self.configuration_of(product).files();
+        for (path, readers) in files.filter(|(_, readers)| !readers.is_empty()) {
+            if self.files.get(path).is_some_and(|file| file.is_sample) {
+                with_samples |= readers;
+            } else {
+                with_own |= readers;
+            }
+        }
+        &with_samples - &with_own
     }
 
     /// Whether the content of this file matters to the checks. For all other files, only the path does.

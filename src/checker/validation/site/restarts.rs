@@ -49,7 +49,9 @@ pub fn restarts(before: &Site, after: &Site) -> Vec<RestartNeeded> {
 pub fn restarts_of(product: Product, before: &Site, after: &Site) -> Vec<RestartNeeded> {
     let old = before.configuration_of(product);
     let new = after.configuration_of(product);
-    let pairs = node_pairs(old, new);
+    let with_samples = before.nodes_with_samples(product);
+    let mut pairs = node_pairs(old, new);
+    pairs.retain(|pair| !with_samples.contains(pair.old));
     let old_revision = Revision::new(old, new);
     let new_revision = Revision::new(new, old);
     let mut needed = BTreeSet::new();

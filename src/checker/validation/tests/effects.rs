@@ -101,7 +101,7 @@ fn warnings(change: &str) -> Vec<FileDiagnostic> {
     }
     let site = after.site();
     assert!(site.files.values().all(|file| file.diagnostics.is_empty()), "{change}");
-    introduced(&before.site(), &site)
+    introduced(&before.site(), &site).diagnostics
 }
 
 #[track_caller]

@@ -3,10 +3,12 @@
 
 pub(crate) mod undo;
 
+use std::collections::BTreeSet;
 use std::fmt;
 
+use ecconfigd_base::message::Message;
 use ecconfigd_git::diff::Diff;
-use ecconfigd_git::protocol::Id;
+use ecconfigd_git::protocol::{ALLOW, Id};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -40,6 +42,13 @@ pub const BLOCKED_WARNING: &str = "this change is blocked";
 /// Whether a rollout notice says that the change waits behind a stop.
 pub fn is_held_back(notice: &str) -> bool {
     notice.lines().any(|line| line.strip_prefix(ROLLOUT_NOTICE) == Some(HELD_BACK_NOTICE))
+}
+
+/// Why a revision that a stop holds back cannot be copied to another subcluster.
+pub fn stopped_source(subcluster: &str, revision: u64) -> Message {
+    Message::new(format!("cannot copy revision {revision} of {subcluster}: a stop holds it back"))
+        .note("nothing was changed")
+        .hint(format!("to see why, run `eccfg rollout --subcluster {subcluster}`"))
 }
 
 impl Problem {
@@ -123,7 +132,8 @@ pub struct CommitRequest {
     /// Instead of `changes`: copies the files of this revision of another subcluster over those of this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copy: Option<SubclusterRevision>,
-    /// Push options, as for `git push -o`, such as `now`, `at=2027-01-31T02:00:00Z` or `force-invalid=REASON`.
+    /// Push options, as for `git push -o`, such as `now`, `allow=blocked-mail`, `at=2027-01-31T02:00:00Z` or
+    /// `force-invalid=REASON`.
     #[serde(default)]
     pub options: Vec<String>,
     /// Whether to create a proposal even if the change needs no approval.
@@ -208,6 +218,9 @@ pub struct CommitResponse {
     pub needs_approval: bool,
     /// The most severe problems that the change introduces.
     pub diagnostics: Vec<CommitDiagnostic>,
+    /// The codes of the risks that the change introduces. Except in a dry run, the option `allow` has to name them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub risks: BTreeSet<String>,
     /// The diagnostics and other warnings, as git would print them for a push.
     pub messages: String,
     /// The first line of each of the other warnings in `messages`. Only for the console, which runs in the server.
@@ -223,6 +236,14 @@ pub struct CommitResponse {
     /// In a dry run, what would change.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub preview: Option<CommitPreview>,
+}
+
+impl CommitResponse {
+    /// The push option that acknowledges the risks of this preview. A server that does not know the option lists none.
+    pub fn acknowledgment(&self) -> Option<String> {
+        let codes = Vec::from_iter(self.risks.iter().map(String::as_str));
+        (!codes.is_empty()).then(|| format!("{ALLOW}={}", codes.join(",")))
+    }
 }
 
 /// The result of a commit request.

@@ -38,6 +38,9 @@ pub struct ChangeOptions {
     /// Whether its author has acknowledged a risk of blocked or lost mail, which the gates would take for a failure.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub expects_worse_mail: bool,
+    /// The codes of the risks that its author has acknowledged with an option, for the validation after a wait.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub allowed_risks: BTreeSet<String>,
     /// The changes that this change undoes, each by the last commit of all of its parts that still existed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub reverts: Vec<Id>,

@@ -10,6 +10,8 @@ use crate::refs::RefUpdate;
 
 /// The push option that deploys a configuration despite validation errors. Its value is the reason.
 pub const FORCE_INVALID: &str = "force-invalid";
+/// The push option that acknowledges risks. Its value is their codes, separated by commas, or `all`.
+pub const ALLOW: &str = "allow";
 /// The push option that schedules a new proposal. Its value is an RFC 3339 time.
 pub const AT: &str = "at";
 /// The push option that marks a change as urgent, so that it skips the waves, a freeze and the maintenance windows.

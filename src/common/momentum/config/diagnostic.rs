@@ -128,7 +128,7 @@ impl Code {
         self.into()
     }
 
-    /// The codes for valid but dangerous changes, which a comment can acknowledge.
+    /// The codes for valid but dangerous changes, which `refuse_risks` can list.
     pub const RISKS: &[Self] = &[
         Self::OpenRelay,
         Self::UnauthenticatedListener,
@@ -146,9 +146,39 @@ impl Code {
         Self::RemovedFeature,
     ];
 
+    /// The codes for files that the mail server probably cannot load. They are no errors, because a node may have a
+    /// file or a module that the validation does not know.
+    const LOAD_FAILURES: &[Self] = &[
+        Self::UnknownOption,
+        Self::WrongScope,
+        Self::MissingInclude,
+        Self::IncludeCycle,
+        Self::InvalidLua,
+    ];
+
+    /// The codes that the author of a change has to acknowledge.
+    pub fn risks() -> impl Iterator<Item = Self> {
+        Self::RISKS.iter().chain(Self::LOAD_FAILURES).copied()
+    }
+
+    /// The one of [`Self::risks`] with this name.
+    pub fn risk_named(name: &str) -> Option<Self> {
+        Self::risks().find(|code| code.name() == name)
+    }
+
+    /// Whether this is one of [`Self::risks`].
+    pub fn is_risk(self) -> bool {
+        Self::risks().any(|code| code == self)
+    }
+
+    /// Whether a change with this risk makes the mail traffic worse even if it works as intended.
+    pub fn worsens_mail(self) -> bool {
+        matches!(self, Self::BlockedMail | Self::LostMail)
+    }
+
     /// Whether a person should confirm a change with this problem, because the harm is done once it is committed.
     pub fn needs_consent(self) -> bool {
-        self == Self::PrivateKey || Self::RISKS.contains(&self)
+        self == Self::PrivateKey || self.is_risk()
     }
 
     /// All codes.

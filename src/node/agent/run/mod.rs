@@ -366,7 +366,7 @@ impl Run<'_> {
         let commits = commits_of(self.working_copy, release);
         let assigned_files = self.memory.assigned_tree().map(|tree| tree.files);
         // If the commits cannot be read, they cannot be built either.
-        let is_untouched = || self.working_copy.is_untouched_templates(&commits).unwrap_or(false);
+        let is_untouched = || self.working_copy.has_only_samples(&commits).unwrap_or(false);
         let templates = assigned_files.filter(|_| is_untouched()).or(self.state.template_files);
         let found = self.state.found_edits;
         NodeFacts {

@@ -39,11 +39,23 @@ pub fn approve(
     check_is_as_reviewed(&shown, options)?;
 
     let is_interactive = !options.yes && session.output.can_prompt();
-    if is_interactive || !session.output.is_quiet {
+    let is_named = options.digest.is_some() || options.commit.is_some();
+    if is_interactive || !is_named || !session.output.is_quiet {
         show(session.output, &shown)?;
     }
     // Printed even with `--quiet`, because approving an unseen change is dangerous.
     print_warnings(&shown);
+
+    // Its author can replace a proposal at any time, so its name does not say what was reviewed.
+    if !is_interactive && !is_named && !options.dry_run {
+        let name = sanitize(format!("{}/{}", shown.subcluster, shown.name).as_bytes());
+        let digest = sanitize(shown.digest.unwrap_or_default().as_bytes());
+        let further = options.deploy.to_arguments();
+        return Err(Error::Unreviewed {
+            summary: "cannot approve without confirmation or --digest",
+            command: format!("eccfg approve {name} --digest {digest}{further}"),
+        });
+    }
 
     let approval = ApprovalRequest {
         commit: shown.commit,

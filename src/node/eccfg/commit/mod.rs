@@ -37,6 +37,8 @@ pub struct Submitter<'a> {
     pub messages: ServerMessages,
     /// Whether commits become proposals even if the server requires no approval.
     pub proposes: bool,
+    /// The push option for the risks that the user has agreed to.
+    acknowledgment: Option<String>,
     lock: Option<WorkingCopyLock>,
 }
 
@@ -69,11 +71,10 @@ impl<'a> Submitter<'a> {
     pub fn new(
         session: &'a Session,
         options: &'a SubmitOptions,
-        mut remote: Remote,
+        remote: Remote,
         lock: impl Into<Option<WorkingCopyLock>>,
         submission: &'a mut CommitSubmission,
     ) -> Self {
-        remote.push_options = options.deploy.push_options();
         Self {
             session,
             options,
@@ -81,6 +82,7 @@ impl<'a> Submitter<'a> {
             remote,
             messages: ServerMessages::default(),
             proposes: false,
+            acknowledgment: None,
             lock: lock.into(),
         }
     }

@@ -130,6 +130,7 @@ impl Submitter<'_> {
         if both.is_some() {
             self.remote.check_joint_push_access(&first.checkout.subcluster)?;
         }
+        self.remote.push_options = self.push_options();
         if !self.proposes && self.submission.scheduled_at.is_none() {
             let pushed = match both {
                 Some(both) => {
@@ -168,7 +169,6 @@ impl Submitter<'_> {
             _ => commits[0].commit,
         };
         let name = format!("{id:.7}");
-        self.remote.push_options = self.push_options();
         self.send_proposal(&name, commits)?;
         let targets = Vec::from_iter(commits.iter().map(|part| part.checkout.subcluster.as_str()));
         self.describe_proposal(&targets, name)
@@ -202,11 +202,12 @@ impl Submitter<'_> {
         }
     }
 
-    /// The options on the command line, with the time of `--at`.
+    /// The options on the command line, with the time of `--at` and the acknowledgment.
     pub(super) fn push_options(&self) -> Vec<String> {
         let at =
             self.submission.scheduled_at.map(|at| format!("{AT}={}", format_utc("%FT%TZ", at)));
-        self.options.deploy.push_options().into_iter().chain(at).collect()
+        let given = self.options.deploy.push_options().into_iter();
+        given.chain(at).chain(self.acknowledgment.clone()).collect()
     }
 }
 

@@ -113,6 +113,8 @@ impl Submitter<'_> {
         let newest = head.and_then(|head| head.revision).unwrap_or(0);
         let mut request = (change.build)(&mut self.remote, newest)?;
         request.message = self.options.message.clone().unwrap_or(request.message);
+        // An earlier attempt was previewed on other files.
+        self.acknowledgment = None;
         request.options = self.push_options();
 
         let path = format!("/subclusters/{}/commits", percent_encode(change.subcluster));
@@ -129,6 +131,7 @@ impl Submitter<'_> {
             // The server may have closed the idle connection during the prompt.
             (self.remote, _) = self.session.connect_to_any(LoginAs::Caller)?;
         }
+        request.options = self.push_options();
         Ok(Some(self.remote.send(Method::POST, &path, &request)?))
     }
 

@@ -23,14 +23,18 @@ impl Submitter<'_> {
         question: Option<&str>,
     ) -> Result<bool, Error> {
         let Self { session, options, .. } = *self;
-        // Otherwise the preview only informs, and the push itself reports why it fails.
+        // Otherwise the push itself reports why it fails. With `--yes`, the preview names the risks to acknowledge.
         let is_needed = options.dry_run || !options.yes && session.output.can_prompt();
-        if draft.parts.is_empty() || !is_needed && session.output.is_quiet {
+        if draft.parts.is_empty() || !is_needed && !options.yes && session.output.is_quiet {
             return Ok(!options.dry_run);
         }
         let commits = self.create_commits(draft, "Preview")?;
         let global = commits.get(1).copied().map(boot_update);
         match self.remote.preview_push(boot_update(commits[0]), global, &self.push_options()) {
+            Ok(response) if !is_needed && session.output.is_quiet => {
+                self.acknowledgment = response.acknowledgment().filter(|_| options.yes);
+                Ok(true)
+            }
             Ok(response) if is_needed || response.outcome != CommitOutcome::Invalid => {
                 self.review(&response, question)
             }
@@ -40,7 +44,8 @@ impl Submitter<'_> {
     }
 
     /// Shows a preview, and asks the command's `question`, which `--yes` answers. Without one, the files are shown only in
-    /// a dry run, and only a risk needs consent, and only at a terminal. Returns whether to commit the change.
+    /// a dry run, and only a risk needs consent. Without a terminal or `--yes` there is none, and the server decides.
+    /// Returns whether to commit the change.
     ///
     /// # Errors
     /// If the change is invalid, the user declines, or there is a question and no terminal.
@@ -50,8 +55,9 @@ impl Submitter<'_> {
         question: Option<&str>,
     ) -> Result<bool, Error> {
         let Self { session, options, .. } = *self;
-        let is_risky =
-            response.diagnostics.iter().any(needs_consent) && session.output.can_prompt();
+        let has_risks =
+            !response.risks.is_empty() || response.diagnostics.iter().any(needs_consent);
+        let is_risky = has_risks && session.output.can_prompt();
         let is_shown = options.dry_run || question.is_some();
         let question = question.or(is_risky.then_some("Commit despite these warnings?"));
         let is_decisive = options.dry_run || question.is_some() && !options.yes;
@@ -70,6 +76,7 @@ impl Submitter<'_> {
         }
         response.preview.iter().for_each(|preview| show_effect(output, preview));
         if !is_decisive {
+            self.acknowledgment = response.acknowledgment().filter(|_| options.yes);
             return Ok(true);
         }
 
@@ -85,6 +92,7 @@ impl Submitter<'_> {
         }
         self.unlock();
         require_confirmation(session, false, question.unwrap_or_default())?;
+        self.acknowledgment = response.acknowledgment();
         Ok(true)
     }
 

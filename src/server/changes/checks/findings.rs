@@ -1,11 +1,12 @@
 //! Formats validation results for the user.
 
+use std::collections::BTreeSet;
 use std::fmt::Display;
 
 use ecconfigd_api::CommitDiagnostic;
 use ecconfigd_base::message::Label;
 use ecconfigd_base::metrics::METRICS;
-use ecconfigd_momentum::config::{Position, decode};
+use ecconfigd_momentum::config::{Code, Position, decode};
 use ecconfigd_repository::{Error, Subcluster};
 use ecconfigd_validation::{Content, FileDiagnostic, Report, human};
 
@@ -34,6 +35,12 @@ pub struct Findings {
     pub has_errors: bool,
     /// Whether the errors are in the settings file, in which case `force-invalid` cannot override them.
     pub is_fatal: bool,
+    /// The new risks that no comment acknowledges, including those that `text` has no room for.
+    pub risks: BTreeSet<Code>,
+    /// The new risks that comments acknowledge.
+    pub acknowledged: BTreeSet<Code>,
+    /// Whether the change restores files that have been stable, so that neither errors nor risks reject it.
+    pub is_exempt: bool,
 }
 
 impl Findings {
@@ -48,26 +55,35 @@ impl Findings {
         found.sort_by_key(|found| {
             std::cmp::Reverse((found.diagnostic.severity, found.diagnostic.code.needs_consent()))
         });
-        let Some(worst) = found.first() else { return Self::default() };
+        let Some(worst) = found.first() else { return Self::of_risks(report) };
         let mut summary = summarize(worst, content);
         let more = found.len() - 1;
         if more > 0 {
             summary.push_str(&format!(" (and {more} more)"));
         }
 
-        let shown =
-            Report { diagnostics: found.iter().take(MAX_SHOWN).copied().cloned().collect() };
+        let shown = Report::from(Vec::from_iter(found.iter().take(MAX_SHOWN).copied().cloned()));
         let mut findings = Self {
             text: truncate(human(&shown, content)),
             diagnostics: shown.diagnostics.iter().map(|found| locate(found, content)).collect(),
             summary,
             has_errors: report.has_errors(),
-            ..Self::default()
+            ..Self::of_risks(report)
         };
         if found.len() > MAX_SHOWN {
             findings.add_remark(format!("and {} more", found.len() - MAX_SHOWN));
         }
         findings
+    }
+
+    /// Findings with only the codes of the risks.
+    pub(super) fn of_risks(report: &Report) -> Self {
+        let risks = report.diagnostics.iter().filter(|found| found.is_risk());
+        Self {
+            risks: risks.map(|found| found.diagnostic.code).collect(),
+            acknowledged: report.acknowledged.clone(),
+            ..Self::default()
+        }
     }
 
     /// Findings with no diagnostics, and one warning about the validation itself.
@@ -107,7 +123,7 @@ impl Findings {
         findings
     }
 
-    /// Adds the problems that the change causes in another subcluster. They do not reject the change.
+    /// Adds the problems that the change causes in another subcluster. Their errors do not reject the change.
     pub(super) fn add_from(&mut self, subcluster: &str, other: Self) {
         if other.summary.is_empty() {
             return;
@@ -140,6 +156,8 @@ impl Findings {
         self.remarks.splice(position..position, other.remarks);
         self.has_errors |= other.has_errors;
         self.is_fatal |= other.is_fatal;
+        self.risks.extend(other.risks);
+        self.acknowledged.extend(other.acknowledged);
     }
 
     pub(super) fn is_full(&self) -> bool {

@@ -44,6 +44,8 @@ pub(crate) struct LiveChange<'a> {
     pub(crate) old: Id,
     pub(crate) new: Id,
     pub(crate) other_half: Option<OtherHalf<'a>>,
+    /// Whether the change waits for a time, by which the nodes may run other files than now.
+    pub(crate) is_scheduled: bool,
     /// Who receives the findings, and may not be allowed to read every subcluster.
     pub(crate) actor: Actor<'a>,
     /// Without it, nodes are only inferred from the directories.
@@ -67,7 +69,17 @@ impl LiveChange<'_> {
         if let Some(invalid) = self.check_settings()? {
             return Ok(invalid);
         }
-        Ok(self.check().unwrap_or_else(|error| self.unchecked(&error)))
+        let mut findings = self.check().unwrap_or_else(|error| self.unchecked(&error));
+        // An older member could neither enforce an acknowledgment nor store one.
+        if self.with_safe_defaults().is_none() {
+            findings.risks.clear();
+            findings.acknowledged.clear();
+        }
+        Ok(findings)
+    }
+
+    fn with_safe_defaults(&self) -> Option<&dyn ClusterFacts> {
+        self.cluster.filter(|cluster| cluster.has_safe_defaults())
     }
 
     fn is_global(&self) -> bool {
@@ -117,7 +129,7 @@ impl LiveChange<'_> {
             return Ok(Findings::default());
         }
         let changed = settings_at(self.repository, self.new)?.settings;
-        let report = Report { diagnostics: problems_in(cluster, self.settings, &changed) };
+        let report = Report::from(problems_in(cluster, self.settings, &changed));
         if report.diagnostics.is_empty() {
             return Ok(Findings::default());
         }
@@ -162,12 +174,14 @@ impl LiveChange<'_> {
             let files = SiteFiles::list(Some(new), None, &self.store.checks.analyses)?;
             let nodes = || cluster.reported_profiles(name).into_values().flatten().collect();
             let diagnostics = replaced_shared_files(files.paths(), &paths, nodes, policy);
-            findings.add(Findings::new(&Report { diagnostics }, &files));
+            findings.add(Findings::new(&diagnostics.into(), &files));
         }
 
-        if findings.has_errors && self.is_exempt()? {
+        let may_be_rejected = findings.has_errors || !findings.risks.is_empty();
+        findings.is_exempt = may_be_rejected && self.is_exempt()?;
+        if findings.has_errors && findings.is_exempt {
             findings.has_errors = false;
-            let note = "the errors are ignored because this change restores an earlier revision";
+            let note = "the errors are ignored because this change restores a stable revision";
             findings.add_remark(Label::Note.line(note));
         }
         Ok(findings)
@@ -207,7 +221,7 @@ impl LiveChange<'_> {
             let path = self.working_copy_path(entry);
             new_private_key(&path, || content(entry.old), &content(entry.new)?, policy)
         });
-        let report = Report { diagnostics: found.collect() };
+        let report = Report::from(Vec::from_iter(found));
         Ok(Findings::with_content(&report, &|path| {
             content(changed.iter().find(|entry| self.working_copy_path(entry) == path)?.new)
         }))
@@ -226,7 +240,8 @@ impl LiveChange<'_> {
         let Some(mut change) = checks.compare(name, self.cluster, trees, edited, policy)? else {
             return Ok(None);
         };
-        let released = self.cluster.and_then(|cluster| cluster.released(name));
+        let released =
+            self.cluster.filter(|_| !self.is_scheduled).and_then(|cluster| cluster.released(name));
         let Some(released) = released.filter(|_| !change.report.diagnostics.is_empty()) else {
             return Ok(Some(change));
         };
@@ -341,6 +356,8 @@ impl LiveChange<'_> {
                 let Some(SiteChange { files, mut report }) = compare(policy)? else {
                     return Ok(());
                 };
+                // Before any diagnostic is dropped for lack of room or of read access.
+                findings.add(Findings::of_risks(&report));
                 // A subcluster's stricter policy must not block `global`.
                 let rejects = !findings.has_errors
                     && report.diagnostics.iter().any(is_global_error)
@@ -426,33 +443,43 @@ impl LiveChange<'_> {
         diagnostics.retain(|found| {
             known.iter().all(|warning| warning.message != found.diagnostic.message)
         });
-        Ok(Findings::new(&Report { diagnostics }, &SiteFiles::list(None, Some(new), cache)?))
+        Ok(Findings::new(&diagnostics.into(), &SiteFiles::list(None, Some(new), cache)?))
     }
 
-    /// Whether errors are ignored. A rollback may be urgent and must not be blocked.
+    /// Whether errors and risks are ignored. A rollback may be urgent and must not be blocked.
     fn is_exempt(&self) -> Result<bool, Error> {
         // The errors in `global` may come from the subcluster's half, so an unchanged `global` must not excuse them.
         if self.is_global()
             && let Some(own) = self.other_half
-            && !is_rollback(own.subcluster, own.repository, own.new)?
+            && !self.is_rollback(own.subcluster, own.repository, own.new)?
         {
             return Ok(false);
         }
-        is_rollback(self.subcluster, self.repository, self.new)
+        self.is_rollback(self.subcluster, self.repository, self.new)
     }
-}
 
-/// Whether the tree of `new` is identical to that of an earlier revision.
-fn is_rollback(subcluster: &Subcluster, repository: &Repository, new: Id) -> Result<bool, Error> {
-    let tree = RevisionTree::of(repository, new)?.tree;
-    let newest = subcluster.snapshot().head.map_or(0, |head| head.revision);
-    let earlier = (1..=newest).rev().take(MAX_ROLLBACK_SEARCH);
-    for commit in earlier.map_while(|number| subcluster.revision_commit(number)) {
-        if Some(repository.find_commit(commit)?.tree_id()) == tree {
-            return Ok(true);
+    /// Whether the tree of `new` is identical to that of a revision that has been stable. Any other revision may never
+    /// have been validated, such as one in the middle of a push, or may have failed.
+    fn is_rollback(
+        &self,
+        subcluster: &Subcluster,
+        repository: &Repository,
+        new: Id,
+    ) -> Result<bool, Error> {
+        let name = subcluster.name().as_str();
+        let cluster = self.with_safe_defaults();
+        let tree = RevisionTree::of(repository, new)?.tree;
+        let newest = subcluster.snapshot().head.map_or(0, |head| head.revision);
+        let earlier = (1..=newest).rev().take(MAX_ROLLBACK_SEARCH);
+        for commit in earlier.map_while(|number| subcluster.revision_commit(number)) {
+            if Some(repository.find_commit(commit)?.tree_id()) == tree
+                && cluster.is_none_or(|cluster| cluster.was_stable(name, commit.into()))
+            {
+                return Ok(true);
+            }
         }
+        Ok(false)
     }
-    Ok(false)
 }
 
 /// Removes everything that can quote the files of a subcluster. Returns whether one of them had an error or a warning.

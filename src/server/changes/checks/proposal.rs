@@ -44,6 +44,7 @@ pub fn check_proposal(
             old,
             new,
             other_half,
+            is_scheduled: review.record.conditions.at.is_some(),
             actor,
             cluster: Some(cluster),
         };

@@ -6,6 +6,7 @@ use std::fmt;
 use ecconfigd_api::Release;
 use ecconfigd_base::time::time_zone;
 use ecconfigd_evaluate::NodeProfile;
+use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::config::{Code, Diagnostic};
 use ecconfigd_repository::Error;
 use ecconfigd_settings::{RuleSurvey, SETTINGS_FILE, Settings};
@@ -29,6 +30,15 @@ pub trait ClusterFacts: Sync {
 
     /// The release that all nodes of a subcluster are assigned. For `global`, its revision that is stable everywhere.
     fn released(&self, subcluster: &str) -> Option<Release>;
+
+    /// Whether a revision is known to have been stable, which one of `global` has to be in every subcluster.
+    fn was_stable(&self, subcluster: &str, commit: Id) -> bool;
+
+    /// See [`ecconfigd_state::State::has_safe_defaults`].
+    fn has_safe_defaults(&self) -> bool;
+
+    /// See [`ecconfigd_policy::ConfigChange::administrators`]. Empty until the cluster format is raised.
+    fn settings_administrators(&self) -> Vec<String>;
 
     /// Whether an administrator has this account name.
     fn has_administrator(&self, account: &str) -> bool;
@@ -115,6 +125,18 @@ mod tests {
 
         fn released(&self, _: &str) -> Option<Release> {
             None
+        }
+
+        fn was_stable(&self, _: &str, _: Id) -> bool {
+            false
+        }
+
+        fn has_safe_defaults(&self) -> bool {
+            true
+        }
+
+        fn settings_administrators(&self) -> Vec<String> {
+            Vec::new()
         }
 
         fn has_administrator(&self, account: &str) -> bool {

@@ -3,6 +3,7 @@
 use ecconfigd_git::first_revision::{FROM_TEMPLATES, WITHOUT_FILES};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
+use ecconfigd_momentum::samples::{DEFAULT_FILES, GLOBAL_FILE, SampleFile};
 use ecconfigd_repository::{
     Author, BOOT, Error, Quarantine, RefUpdate, Store, SubclusterName, signature,
 };
@@ -10,25 +11,9 @@ use git2::{Buf, Oid, Repository};
 
 use crate::PreparedChange;
 
-macro_rules! template {
-    ($file:literal) => {
-        ($file, include_bytes!(concat!("../../../../compat/sample-configs/default/", $file)))
-    };
-}
-
 /// The templates of the subcluster `global`.
-const GLOBAL_FILES: &[(&str, &[u8])] = &[
-    ("ecconfigd.conf.example", ecconfigd_settings::EXAMPLE_FILE.as_bytes()),
-    template!("msgc_server.conf"),
-];
-
-/// The templates for all other subclusters, placed in the `default` directory.
-const DEFAULT_FILES: &[(&str, &[u8])] = &[
-    template!("common.conf"),
-    template!("eccluster.conf"),
-    template!("ecelerity-cluster.conf"),
-    template!("ecelerity.conf"),
-];
+const GLOBAL_FILES: &[SampleFile] =
+    &[("ecconfigd.conf.example", ecconfigd_settings::EXAMPLE_FILE.as_bytes()), GLOBAL_FILE];
 
 /// Prepares a new subcluster whose revision 1 holds the packaged templates.
 pub fn from_templates(
@@ -44,7 +29,7 @@ pub(crate) fn template_tree(repository: &Repository, name: &SubclusterName) -> R
     write_tree(repository, name, templates(name))
 }
 
-fn templates(name: &SubclusterName) -> &'static [(&'static str, &'static [u8])] {
+fn templates(name: &SubclusterName) -> &'static [SampleFile] {
     if name.as_str() == GLOBAL { GLOBAL_FILES } else { DEFAULT_FILES }
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ecconfigd_base::message::Message;
 use ecconfigd_git::diff::{Audience, Diff, DiffBuilder};
-use ecconfigd_git::protocol::{NOW, RETRY};
+use ecconfigd_git::protocol::{ALLOW, NOW, RETRY};
 use ecconfigd_policy::approval::ChangeProposal;
 use ecconfigd_policy::proposal::{ApprovalRecord, PatchDigest, PatchEntry, ProposalFacts};
 use ecconfigd_repository::browse::author_name;
@@ -222,8 +222,14 @@ fn approvals_of(record: &WaitingChange) -> Vec<ApprovalRecord> {
 
 /// A change's options as reviewers see them, sorted. All but `reverts` are in the form of `git push -o`.
 pub fn option_list(options: &ChangeOptions) -> Vec<String> {
-    let ChangeOptions { now, retry, reverts, is_now_by_default: _, expects_worse_mail: _ } =
-        options;
+    let ChangeOptions {
+        now,
+        retry,
+        allowed_risks,
+        reverts,
+        is_now_by_default: _,
+        expects_worse_mail: _,
+    } = options;
     let mut list = Vec::new();
     if *now {
         list.push(NOW.to_owned());
@@ -231,6 +237,7 @@ pub fn option_list(options: &ChangeOptions) -> Vec<String> {
     if *retry {
         list.push(RETRY.to_owned());
     }
+    list.extend(allowed_risks.iter().map(|code| format!("{ALLOW}={code}")));
     list.extend(reverts.iter().map(|change| format!("reverts={change}")));
     list.sort_unstable();
     list

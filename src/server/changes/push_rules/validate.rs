@@ -1,6 +1,6 @@
 //! Authorizes and validates a push. Each ref is accepted or rejected separately, unless their pack has invalid objects.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
 use ecconfigd_api::{ErrorCode, Problem};
@@ -10,7 +10,7 @@ use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::Actor;
 use ecconfigd_policy::approval::PROPOSALS;
 use ecconfigd_policy::roles::PushRights;
-use ecconfigd_policy::{ChangeSource, ConfigChange, PolicyRejection};
+use ecconfigd_policy::{ChangeSource, ConfigChange, PolicyRejection, risks};
 use ecconfigd_repository::{
     BOOT, Error, Quarantine, RUNNING, Subcluster, changed_between, ref_names,
 };
@@ -42,6 +42,10 @@ pub struct Pusher<'a> {
     pub rights: PushRights<'a>,
     /// The reason given for deploying the change despite validation errors.
     pub force_invalid: Option<&'a str>,
+    /// The codes of the risks that the author has acknowledged.
+    pub allowed_risks: &'a BTreeSet<String>,
+    /// For a change that is being scheduled, the commits of the scheduled changes that it may follow.
+    pub scheduled: Option<&'a [Id]>,
     /// Where the commits come from.
     pub source: ChangeSource<'a>,
     /// The cluster to validate the change against, if there is one.
@@ -263,7 +267,7 @@ impl PushValidator<'_> {
         Ok(OtherHalf {
             subcluster,
             repository,
-            old: self.before(command)?.into(),
+            old: self.files_before(command)?.into(),
             new: command.new,
         })
     }
@@ -370,7 +374,7 @@ impl PushValidator<'_> {
         Ok(Verdict::Allowed { paths, more, other_authors })
     }
 
-    /// Validates the new configuration files, and rejects the ref if they have errors.
+    /// Validates the new configuration files, and rejects the ref if they have errors or unacknowledged risks.
     fn check_files(
         &self,
         commands: &[RefCommand],
@@ -388,7 +392,7 @@ impl PushValidator<'_> {
 
         let Self { store, repository, subcluster, .. } = *self;
         let settings = &self.active.settings;
-        let old = self.before(command)?.into();
+        let old = self.files_before(command)?.into();
         let change = LiveChange {
             store,
             settings,
@@ -397,6 +401,7 @@ impl PushValidator<'_> {
             old,
             new: command.new,
             other_half,
+            is_scheduled: self.pusher.scheduled.is_some(),
             actor: self.pusher.actor,
             cluster: self.pusher.cluster,
         };
@@ -422,6 +427,15 @@ impl PushValidator<'_> {
                 }
             }
         }
+        let Pusher { allowed_risks, source, .. } = self.pusher;
+        // After other commits, a scheduled change will no longer restore the same files.
+        let is_exempt = findings.is_exempt && self.pusher.scheduled.is_none();
+        if matches!(verdict, Verdict::Allowed { .. })
+            && !is_exempt
+            && let Err(problem) = risks::check(&findings.risks, allowed_risks, source)
+        {
+            *verdict = Verdict::Rejected(problem);
+        }
         validation.findings = findings;
         Ok(())
     }
@@ -435,6 +449,21 @@ impl PushValidator<'_> {
         }
     }
 
+    /// The commit whose files the change will replace. A scheduled change that follows another one is compared with that,
+    /// or it would be cancelled at its time for a risk that its author was never shown.
+    fn files_before(&self, command: &RefCommand) -> Result<Oid, Error> {
+        let base = self.before(command)?;
+        let Some(scheduled) = self.pusher.scheduled else { return Ok(base) };
+        let mut commit = self.repository.find_commit(command.new.into())?;
+        while commit.id() != base && commit.parent_count() > 0 {
+            commit = commit.parent(0)?;
+            if scheduled.contains(&commit.id().into()) {
+                return Ok(commit.id());
+            }
+        }
+        Ok(base)
+    }
+
     /// Authorizes an update of `boot` or a proposal against the settings.
     fn check_rules(
         &self,
@@ -444,7 +473,16 @@ impl PushValidator<'_> {
         let Pusher { account, source, .. } = self.pusher;
         let subcluster = self.subcluster.name().as_str();
         let is_proposal = command.name != BOOT;
-        let change = ConfigChange { subcluster, account, source, is_proposal, commit: command.new };
+        let administrators =
+            &self.pusher.cluster.map(ClusterFacts::settings_administrators).unwrap_or_default();
+        let change = ConfigChange {
+            subcluster,
+            account,
+            source,
+            is_proposal,
+            commit: command.new,
+            administrators,
+        };
         let head = self.content.snapshot.head.map_or(Id::ZERO, |head| head.commit);
         // The old value of a proposal's branch is not live, so its commits are authorized again.
         let live = if is_proposal { head } else { command.old };

@@ -72,9 +72,7 @@ pub(super) fn add_diagnostics(
     diagnostics: &[CommitDiagnostic],
     remarks: &[String],
 ) {
-    let is_risk = |diagnostic: &&CommitDiagnostic| {
-        Code::RISKS.iter().any(|code| code.name() == diagnostic.code)
-    };
+    let is_risk = |diagnostic: &&CommitDiagnostic| Code::risk_named(&diagnostic.code).is_some();
     let (risks, others): (Vec<_>, Vec<_>) = diagnostics.iter().partition(is_risk);
     for (noun, all) in [("risk", risks), ("diagnostic", others)] {
         if let Some(tone) =

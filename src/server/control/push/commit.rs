@@ -9,7 +9,8 @@ use ecconfigd_api::{
 use ecconfigd_base::message::{Label, Message};
 use ecconfigd_changes::prepare::ChangeSelection;
 use ecconfigd_changes::{NewFiles, PushValidation, prepare, preview_commit};
-use ecconfigd_git::protocol::{Id, RefCommand};
+use ecconfigd_git::protocol::{ALLOW, Id, RefCommand};
+use ecconfigd_momentum::config::Code;
 use ecconfigd_policy::access::Action;
 use ecconfigd_policy::approval::PROPOSALS;
 use ecconfigd_repository as repository;
@@ -63,7 +64,11 @@ impl DraftCommit<'_> {
     }
 
     fn checked_options(&self) -> Result<PushOptions, Error> {
-        let options = PushOptions::read_strictly(self.options).map_err(Error::BadRequest)?;
+        let mut options = PushOptions::read_strictly(self.options).map_err(Error::BadRequest)?;
+        // A preview is how the author learns what there is to acknowledge.
+        if self.dry_run {
+            options.recorded.allowed_risks.extend(Code::risks().map(|code| code.to_string()));
+        }
         if self.propose && options.at.is_some() {
             return Err(Error::BadRequest("at cannot be combined with propose".into()));
         }
@@ -245,6 +250,7 @@ impl PendingCommit<'_> {
             subcluster: self.halves[0].subcluster.name().to_string(),
             needs_approval,
             diagnostics: findings.clone().flat_map(|found| found.diagnostics.clone()).collect(),
+            risks: findings.clone().flat_map(|found| &found.risks).map(Code::to_string).collect(),
             remarks: findings.clone().flat_map(|found| found.remarks.clone()).collect(),
             messages: findings.map(|found| found.text.as_str()).collect(),
             ..CommitResponse::default()
@@ -315,6 +321,8 @@ impl PendingCommit<'_> {
     /// The same for each attempt at this change, so that concurrent attempts cannot create two proposals.
     fn proposal_name(&self) -> String {
         let mut options = self.draft.options.to_vec();
+        // Its preview has no acknowledgment yet, and has to find the proposal too.
+        options.retain(|option| option.split('=').next() != Some(ALLOW));
         options.sort();
         let ids: String = self.halves.iter().map(|half| half.change_id.to_string()).collect();
         let hash = Sha256::digest(format!("{ids} {options:?}"));

@@ -59,7 +59,12 @@ fn allowed_commands(commands: &[RefCommand], verdicts: &[Verdict]) -> Vec<RefCom
 fn count_refusals(validation: &PushValidation) {
     for verdict in &validation.verdicts {
         match verdict {
-            Verdict::Rejected(problem) if problem.code == ErrorCode::InvalidConfiguration => {
+            Verdict::Rejected(problem)
+                if matches!(
+                    problem.code,
+                    ErrorCode::InvalidConfiguration | ErrorCode::UnacknowledgedRisk
+                ) =>
+            {
                 METRICS.refusals.count("invalid")
             }
             Verdict::Rejected(_) => METRICS.refusals.count("policy"),

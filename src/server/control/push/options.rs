@@ -1,9 +1,10 @@
-//! Push options: `git push -o force-invalid=REASON`, `-o now`, `-o retry` and `-o at=TIME`.
+//! Push options: `git push -o force-invalid=REASON`, `-o allow=RISKS`, `-o now`, `-o retry` and `-o at=TIME`.
 
 use ecconfigd_base::message::Message;
 use ecconfigd_base::time::parse_exact;
 use ecconfigd_changes::proposals::option_list;
-use ecconfigd_git::protocol::{AT, FORCE_INVALID, NOW, RETRY, RefCommand};
+use ecconfigd_git::protocol::{ALLOW, AT, FORCE_INVALID, NOW, RETRY, RefCommand};
+use ecconfigd_momentum::config::Code;
 use ecconfigd_policy::approval::PROPOSALS;
 use ecconfigd_state::ChangeOptions;
 
@@ -40,6 +41,7 @@ impl PushOptions {
                     return Err(format!("the push options {NOW} and {RETRY} take no value").into());
                 }
                 (FORCE_INVALID, text) => read.force_invalid = Some(force_reason(text)?),
+                (ALLOW, text) => read.recorded.allowed_risks.extend(risk_codes(text)?),
                 (AT, text) => read.at = Some(time(text)?),
                 (name, _) => read.unknown.push(unknown(name)),
             }
@@ -107,6 +109,17 @@ fn time(text: &str) -> Result<i64, Message> {
     })
 }
 
+fn risk_codes(text: &str) -> Result<Vec<String>, Message> {
+    let codes: Option<Vec<Code>> = match text {
+        "all" => Some(Code::risks().collect()),
+        _ => text.split(',').map(Code::risk_named).collect(),
+    };
+    let codes = codes.ok_or_else(|| {
+        format!("{ALLOW} requires the codes of risks, as in {ALLOW}=blocked-mail,no-listener")
+    })?;
+    Ok(codes.iter().map(Code::to_string).collect())
+}
+
 fn force_reason(text: &str) -> Result<String, Message> {
     checked_reason(text)?
         .ok_or_else(|| format!("{FORCE_INVALID} requires a reason: {FORCE_INVALID}=REASON").into())
@@ -125,8 +138,8 @@ pub(crate) fn checked_reason(text: &str) -> Result<Option<String>, Message> {
 fn unknown(name: &str) -> String {
     let name: String = name.chars().take(MAX_QUOTED).collect();
     format!(
-        "warning: ignoring unknown push option {name:?} (supported: {FORCE_INVALID}=REASON, {NOW}, \
-         {RETRY}, {AT}=TIME)\n\
+        "warning: ignoring unknown push option {name:?} (supported: {FORCE_INVALID}=REASON, \
+         {ALLOW}=RISKS, {NOW}, {RETRY}, {AT}=TIME)\n\
          "
     )
 }
@@ -156,6 +169,16 @@ mod tests {
         }
         assert!(read(&format!("force-invalid={}", "ü".repeat(200))).is_ok());
         assert!(read(&format!("force-invalid={}", "ü".repeat(201))).is_err());
+    }
+
+    #[test]
+    fn allow_takes_only_the_codes_of_risks() {
+        let allowed = |option| read(option).map(|options| options.recorded.allowed_risks.len());
+        assert_eq!(allowed("allow=lost-mail,invalid-lua"), Ok(2));
+        assert_eq!(allowed("allow=all"), Ok(Code::risks().count()));
+        for option in ["allow", "allow=", "allow=lost-mail,", "allow=comma", "allow=private-key"] {
+            assert!(allowed(option).is_err(), "{option}");
+        }
     }
 
     #[test]

@@ -13,10 +13,12 @@ use ecconfigd_policy::access::Action;
 use ecconfigd_repository::{Subcluster, browse};
 
 use super::commit::{DraftCommit, DraftContent, add_warnings};
-use super::undo::{later_global_change, returns_to_stopped};
+use super::undo::{later_global_change, require_own_files, returns_to_stopped};
 use super::{JointPush, Push, conflict, select};
 use crate::rollouts::local_status;
-use crate::subclusters::{Administrator, PickPurpose, cherry_pick, overlaid_files};
+use crate::subclusters::{
+    Administrator, PickPurpose, cherry_pick, overlaid_files, require_not_stopped,
+};
 use crate::{Error, included};
 
 impl Administrator {
@@ -94,6 +96,7 @@ impl Administrator {
             // The request was authorized for one subcluster, but a joint change also has another.
             self.app.authorize(self.caller.actor(), Action::Push(&part.subcluster))?;
             conflict::check_undo(&self.app, part, selector)?;
+            require_own_files(&self.app, part)?;
         }
         let mut warnings =
             Vec::from_iter(later_global_change(&self.app, name, &selection, selector)?);
@@ -175,6 +178,7 @@ impl Administrator {
         self.app.authorize(self.caller.actor(), Action::ReadFiles(name))?;
         let other = self.app.store.get(name)?;
         let commit = browse::commit_of(&other, *revision)?;
+        require_not_stopped(&self.app, name, *revision)?;
         let copied =
             overlaid_files(self, &other, commit.into(), push.subcluster, purpose_of(&draft))?;
 
@@ -200,7 +204,7 @@ impl Administrator {
         }
     }
 
-    /// A stop does not apply to a copy of the files.
+    /// Stands in for [`require_not_stopped`] until the cluster format is raised.
     fn warn_if_stopped(&self, response: &mut CommitResponse, source: &SubclusterRevision) {
         let name = &source.subcluster;
         if response.outcome != CommitOutcome::Unchanged

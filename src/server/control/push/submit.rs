@@ -106,6 +106,7 @@ impl<'a> NewChange<'a> {
     ) -> Result<Vec<PushValidation>, repository::Error> {
         let caller = self.caller;
         let keyed = self.nodes_with_keys();
+        let scheduled = self.options.at.map(|_| self.scheduled_commits());
         let node = caller.node().map(|node| node.name.as_str());
         let mut parts = Vec::new();
         for (index, &PartUpdates { subcluster, quarantine, commands }) in
@@ -116,6 +117,8 @@ impl<'a> NewChange<'a> {
                 actor: caller.actor(),
                 rights: PushRights::of(caller.role(), node, &keyed),
                 force_invalid: self.options.force_invalid.as_deref(),
+                allowed_risks: &self.options.recorded.allowed_risks,
+                scheduled: scheduled.as_deref(),
                 source: match self.origin {
                     ChangeOrigin::Push => ChangeSource::Push,
                     ChangeOrigin::Server => ChangeSource::Server,
@@ -247,6 +250,7 @@ impl<'a> NewChange<'a> {
         // For each part, the updates of `proposals/` and `cancelled/`. They share the entry with the
         // transitions, so that a record and its branch cannot disagree.
         let mut branches = vec![Vec::new(); self.parts.len()];
+        let options = self.recorded_options(validations);
         match self.origin {
             ChangeOrigin::Waiting { record, .. } => {
                 let step = TransitionStep::Commit;
@@ -256,13 +260,13 @@ impl<'a> NewChange<'a> {
                 submission.transitions.push(record.transition(step));
             }
             ChangeOrigin::Push | ChangeOrigin::Server => {
-                waiting::add_transitions(self, &mut submission, &mut branches)?;
+                waiting::add_transitions(self, &options, &mut submission, &mut branches)?;
                 // The validation applies all rules again, and may come minutes after the login.
                 let rules = validations.first().and_then(|validation| validation.rules);
                 submission.authority.rules = rules.or(submission.authority.rules);
             }
         }
-        self.add_options(&mut submission)?;
+        self.add_options(options, &mut submission)?;
 
         let mut operations = Vec::new();
         for ((part, validation), branches) in self.parts.iter().zip(validations).zip(branches) {
@@ -305,6 +309,21 @@ impl<'a> NewChange<'a> {
         Push { app: self.app, subcluster: part.subcluster, caller: self.caller }
     }
 
+    /// The value of [`Pusher::scheduled`].
+    fn scheduled_commits(&self) -> Vec<Id> {
+        let state = self.app.log.state();
+        let mut commits = Vec::new();
+        for part in &self.parts {
+            let records = state.changes.with_part_in(part.name()).into_iter();
+            let scheduled =
+                records.filter(|record| record.is_open() && record.conditions.at.is_some());
+            commits.extend(
+                scheduled.filter_map(|record| Some(record.change.part(part.name())?.commit)),
+            );
+        }
+        commits
+    }
+
     /// The sorted names of the nodes that have keys, whose files the shared node password may not write. Empty for
     /// administrators, who may write all files, for nodes with keys, which may only write their own, and for saved
     /// files, which were authorized when the server received them.
@@ -320,14 +339,32 @@ impl<'a> NewChange<'a> {
         nodes
     }
 
+    /// The author's options, with an acknowledgment of only those risks that the change has now. One that appears while
+    /// the change waits is one that its author has not seen.
+    fn recorded_options(&self, validations: &[PushValidation]) -> ChangeOptions {
+        let mut options = self.options.recorded.clone();
+        let allowed = std::mem::take(&mut options.allowed_risks);
+        options.expects_worse_mail = false;
+        for PushValidation { findings, .. } in validations {
+            let by_option = findings.risks.iter().filter(|code| allowed.contains(code.name()));
+            options.allowed_risks.extend(by_option.clone().map(ToString::to_string));
+            options.expects_worse_mail |=
+                by_option.chain(&findings.acknowledged).any(|code| code.worsens_mail());
+        }
+        options
+    }
+
     /// Checks what the author asks of the rollout, and records it with the change.
-    fn add_options(&self, submission: &mut Submission) -> Result<(), Error> {
+    fn add_options(
+        &self,
+        options: ChangeOptions,
+        submission: &mut Submission,
+    ) -> Result<(), Error> {
         let deployed = self.parts.iter().filter(|part| part.boot().is_some());
         let subclusters: Vec<&str> = deployed.map(PartUpdates::name).collect();
         if subclusters.is_empty() {
             return Ok(());
         }
-        let options = self.options.recorded.clone();
         rollouts::prepare_for_change(self.app, self.caller, &subclusters, &options)?;
 
         for subcluster in subclusters {

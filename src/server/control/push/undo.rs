@@ -8,10 +8,11 @@ use ecconfigd_api::{
 };
 use ecconfigd_base::message::Message;
 use ecconfigd_base::secret_path;
-use ecconfigd_changes::is_settings_only;
 use ecconfigd_changes::prepare::{ChangeHistory, ChangeSelection, SelectedPart};
 use ecconfigd_changes::secrets::changed_plaintexts;
+use ecconfigd_changes::{ClusterFacts, is_settings_only};
 use ecconfigd_fleet::rollout::{ChangePart, CommittedChange};
+use ecconfigd_git::first_revision::returns_to_samples;
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::access::Action;
@@ -85,6 +86,37 @@ fn find_stop(app: &App, caller: &Caller, name: &str, id: &str) -> Result<Rollout
             .hint(format!("to see the rollout, run `eccfg rollout --subcluster {name}`"));
         Problem::new(ErrorCode::NotFound, message).into()
     })
+}
+
+/// Fails if an undo would replace the main file that the nodes run with the sample. Undoing a first commit that has not
+/// become stable is how its stop ends, and the nodes then keep their files. Blocks.
+pub(super) fn require_own_files(app: &App, part: &SelectedPart) -> Result<(), Error> {
+    let name = part.subcluster.as_str();
+    let stable = local_status(app, name).stable.map(|stable| stable.own);
+    let Some(stable) = stable.filter(|_| name != GLOBAL && app.has_safe_defaults()) else {
+        return Ok(());
+    };
+    let subcluster = app.store.get(name)?;
+    // An undo restores a file as it was before the span that has changed it.
+    for span in part.spans.iter().filter(|span| !span.parent.is_zero()) {
+        let is_return = subcluster.read(|repository| {
+            let parent = span.parent.into();
+            Ok(returns_to_samples(repository, span.commit.into(), parent)?
+                && returns_to_samples(repository, stable.commit.into(), parent)?)
+        })?;
+        if is_return && !app.registered_nodes(name).is_empty() {
+            let message = Message::new(format!(
+                "cannot undo the first commit of the configuration of {name}"
+            ))
+            .detail("the nodes would get the packaged samples, which have none of your settings")
+            .hint(format!(
+                "to find a later revision, run `eccfg log --oneline --subcluster {name}`"
+            ))
+            .hint("to take back a part of it, edit the files and run `eccfg commit`");
+            return Err(Error::Rejected(message));
+        }
+    }
+    Ok(())
 }
 
 /// Records that a change undoes `selection`, and makes it urgent if that is the default. Blocks.

@@ -11,7 +11,8 @@ use ecconfigd_policy::schedule::check_time;
 use ecconfigd_replication::Submission;
 
 use ecconfigd_state::{
-    AuditEvent, CANCELLED, ChangeTransition, ProposalPush, State, TransitionStep, WaitingChange,
+    AuditEvent, CANCELLED, ChangeOptions, ChangeTransition, ProposalPush, State, TransitionStep,
+    WaitingChange,
 };
 
 use super::submit::{NewChange, PartUpdates};
@@ -25,6 +26,7 @@ const MAX_WARNINGS: usize = 10;
 /// further updates that those need. Blocks.
 pub(super) fn add_transitions(
     change: &NewChange<'_>,
+    recorded: &ChangeOptions,
     submission: &mut Submission,
     branches: &mut [Vec<RefCommand>],
 ) -> Result<(), Error> {
@@ -51,7 +53,7 @@ pub(super) fn add_transitions(
             is_movable.map_err(|rejection| Error::Rejected(rejection.to_message()))?;
         }
         if !command.new.is_zero() {
-            let push = describe_push(change, &state, name, submission)?;
+            let push = describe_push(change, recorded, &state, name, submission)?;
             submission.transitions.push(ChangeTransition::Push(push.into()));
             for (part, branches) in change.parts.iter().zip(branches.iter_mut()) {
                 branches.extend(reuse_name(&state, part, name));
@@ -77,16 +79,18 @@ fn reuse_name(state: &State, part: &PartUpdates<'_>, name: &str) -> Option<RefCo
 
 fn describe_push(
     change: &NewChange<'_>,
+    recorded: &ChangeOptions,
     state: &State,
     name: &str,
     submission: &mut Submission,
 ) -> Result<ProposalPush, Error> {
     let NewChange { app, caller, options, .. } = *change;
     let subclusters: Vec<&str> = change.parts.iter().map(PartUpdates::name).collect();
-    rollouts::prepare_for_change(app, caller, &subclusters, &options.recorded)?;
+    rollouts::prepare_for_change(app, caller, &subclusters, recorded)?;
     let mut push = ProposalPush {
         name: name.to_owned(),
-        options: options.recorded.clone(),
+        // The validation before its commit decides what the gates have to expect.
+        options: ChangeOptions { expects_worse_mail: false, ..recorded.clone() },
         at: options.at,
         ..ProposalPush::default()
     };

@@ -7,14 +7,14 @@ use ecconfigd_base::secret_path::SUFFIX;
 use ecconfigd_changes as changes;
 use ecconfigd_changes::prepare::OverlaidFiles;
 use ecconfigd_changes::{Findings, PreparedChange, active_settings, prepare};
-use ecconfigd_git::protocol::Id;
+use ecconfigd_git::protocol::{ALLOW, Id};
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::{approval, authorize_deletion};
 use ecconfigd_repository as repository;
 use ecconfigd_repository::{Subcluster, SubclusterName};
 use ecconfigd_state::{Command, Operation, Origin, Overrides, RETENTION_DAYS};
 
-use super::{Administrator, PickPurpose, new_name};
+use super::{Administrator, PickPurpose, new_name, require_not_stopped};
 use crate::error::Error;
 use crate::{scheduled, secrets};
 
@@ -145,6 +145,8 @@ fn with_history(
     let Administrator { app, caller, .. } = administrator;
     let source = app.store.get(source)?;
     require_absent(administrator, name)?;
+    let newest = source.snapshot().head.map_or(0, |head| head.revision);
+    require_not_stopped(app, source.name().as_str(), newest)?;
     let prepared = prepare::copy(&app.store, &source, &app.spool_dir)?;
     // The secrets are checked first, so that a rejection leaves no subcluster behind.
     let paths = match prepared.change.boot() {
@@ -218,7 +220,10 @@ fn reencrypt(
     secrets::current_or_first_key(administrator, &created)?;
     let revision = created.head()?.revision;
     let copy = Some(SubclusterRevision { subcluster: source.name().to_string(), revision });
-    let request = CommitRequest { expected_revision: revision, copy, ..CommitRequest::default() };
+    // The source already has every risk that shows once the secrets are readable.
+    let options = vec![format!("{ALLOW}=all")];
+    let request =
+        CommitRequest { expected_revision: revision, copy, options, ..CommitRequest::default() };
     administrator.commit(&created, &request).map(drop)
 }
 

@@ -16,7 +16,7 @@ pub use self::administrator::Administrator;
 pub(crate) use self::lifecycle::overlaid_files;
 pub use self::lifecycle::{InitialContent, copy, create, delete, undelete};
 pub use self::overrides::{enter_conflict, override_leader, resolve_conflict};
-pub(crate) use self::promotion::{PickPurpose, cherry_pick};
+pub(crate) use self::promotion::{PickPurpose, cherry_pick, require_not_stopped};
 
 /// Parses the name of a new subcluster.
 ///

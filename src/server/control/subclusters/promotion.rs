@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use ecconfigd_api::{ChangeSelector, SubclusterRevision};
+use ecconfigd_api::{ChangeSelector, SubclusterRevision, stopped_source};
 use ecconfigd_base::message::Message;
 use ecconfigd_changes::prepare;
 use ecconfigd_changes::prepare::{MergedRevision, PickedSecrets};
@@ -14,7 +14,8 @@ use ecconfigd_repository::Subcluster;
 use super::Administrator;
 use crate::error::Error;
 use crate::push::select;
-use crate::{included, secrets};
+use crate::rollouts::local_status;
+use crate::{App, included, secrets};
 
 /// What the result of a cherry-pick or a copy is needed for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,6 +24,14 @@ pub(crate) enum PickPurpose {
     Preview,
     /// New secrets are encrypted for the target.
     Commit,
+}
+
+/// Fails if a stop holds back this revision, because the stop would not apply to a copy of its files. Blocks.
+pub(crate) fn require_not_stopped(app: &App, name: &str, revision: u64) -> Result<(), Error> {
+    if app.log.state().has_safe_defaults() && local_status(app, name).holds_back(revision) {
+        return Err(Error::Rejected(stopped_source(name, revision)));
+    }
+    Ok(())
 }
 
 /// Applies the change that has this revision of `source` to `target`. Its half in `global` needs no copy. Blocks.
@@ -48,6 +57,7 @@ pub(crate) fn cherry_pick(
         app.authorize(caller.actor(), Action::ReadFiles(name))?;
     }
     let selection = select(app, caller, source, &ChangeSelector::Revision(revision))?;
+    require_not_stopped(app, source, revision)?;
     // Whoever names files has asked for a part of the change.
     for other in selection.parts.iter().filter(|part| part.subcluster != source && paths.is_empty())
     {

@@ -12,7 +12,7 @@ fn report(text: &str) -> Report {
     let found = analyze(Format::Configuration, text.as_bytes()).diagnostics.into_iter();
     let file = "west/a b.conf".to_owned();
     let diagnostics = found.map(|diagnostic| FileDiagnostic { file: file.clone(), diagnostic });
-    Report { diagnostics: diagnostics.collect() }
+    Vec::from_iter(diagnostics).into()
 }
 
 fn shown(text: &str, style: TextStyle) -> String {

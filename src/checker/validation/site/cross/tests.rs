@@ -40,7 +40,7 @@ fn site() -> TestFiles {
 fn found(before: &TestFiles, after: &TestFiles) -> Vec<String> {
     let diagnostics =
         super::introduced(&before.site(), &after.site(), &ValidationSettings::default());
-    after.lines(crate::Report { diagnostics })
+    after.lines(diagnostics.into())
 }
 
 /// Asserts that the edits introduce one diagnostic for each pattern, whose parts are separated by `*`.

@@ -47,7 +47,5 @@ fn codes(comment: &str) -> impl Iterator<Item = Code> {
     let list =
         directive.and_then(|rest| rest.trim_start().strip_prefix("allow")).unwrap_or_default();
     let words = list.split(|c: char| !c.is_ascii_alphanumeric() && c != '-');
-    words
-        .filter(|word| !word.is_empty())
-        .map_while(|word| Code::RISKS.iter().copied().find(|code| code.name() == word))
+    words.filter(|word| !word.is_empty()).map_while(Code::risk_named)
 }

@@ -29,7 +29,7 @@ mod removals;
 mod tests;
 mod values;
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use ecconfigd_momentum::answers::Product;
@@ -45,7 +45,7 @@ use ecconfigd_evaluate::{
 };
 
 use super::Site;
-use crate::FileDiagnostic;
+use crate::{FileDiagnostic, Report};
 
 /// Maximum number of warnings with one code.
 const MAX_REPORTED: usize = 50;
@@ -204,16 +204,16 @@ impl<'c> Change<'c> {
     /// The risks that `find` returns only after the change, or that are no longer acknowledged.
     fn introduced(
         &self,
-        site_before: &Site,
+        sites: BySide<&Site>,
         find: fn(&'c Configuration) -> Vec<Risk<'c>>,
     ) -> Vec<Risk<'c>> {
-        self.without_known(site_before, find(self.after), find)
+        self.without_known(sites, find(self.after), find)
     }
 
     /// Limits each risk to the nodes for which `find_old` does not return it.
     fn without_known(
         &self,
-        site_before: &Site,
+        sites: BySide<&Site>,
         mut risks: Vec<Risk<'c>>,
         find_old: impl Fn(&'c Configuration) -> Vec<Risk<'c>>,
     ) -> Vec<Risk<'c>> {
@@ -224,14 +224,17 @@ impl<'c> Change<'c> {
         }
         let Some(before) = self.before else { return risks };
 
+        // The last part of the key is whether the risk now has a comment. Removing its comment makes a risk new.
         let mut known = HashMap::<_, NodeSet>::new();
         for old in find_old(before) {
-            if !old.is_acknowledged(site_before) {
-                *known.entry((old.code, old.identity)).or_default() |= &old.nodes;
+            if !old.is_acknowledged(sites.before) {
+                *known.entry((old.code, old.identity.clone(), false)).or_default() |= &old.nodes;
             }
+            *known.entry((old.code, old.identity, true)).or_default() |= &old.nodes;
         }
         for risk in &mut risks {
-            if let Some(old) = known.get(&(risk.code, risk.identity.clone())) {
+            let has_comment = risk.is_acknowledged(sites.after);
+            if let Some(old) = known.get(&(risk.code, risk.identity.clone(), has_comment)) {
                 risk.nodes = self.newly_affected(&risk.nodes, old);
             }
         }
@@ -240,19 +243,16 @@ impl<'c> Change<'c> {
 }
 
 impl<'c> Risk<'c> {
-    /// The line to report, preferably in a changed file. `None` if the risk needs no warning.
-    fn place_to_report(&self, before: &Site, after: &Site) -> Option<Location<'c>> {
-        if self.nodes.is_empty() {
-            return None;
-        }
-        let is_acknowledged = if self.is_removal {
+    fn is_acknowledged_by_change(&self, before: &Site, after: &Site) -> bool {
+        if self.is_removal {
             adds_acknowledgment(before, after, self.code)
         } else {
             self.is_acknowledged(after)
-        };
-        if is_acknowledged {
-            return None;
         }
+    }
+
+    /// The line to report, preferably in a changed file.
+    fn place_to_report(&self, before: &Site, after: &Site) -> Option<Location<'c>> {
         let in_changed_file =
             self.places.iter().find(|place| is_changed(before, after, place.file));
         in_changed_file.or(self.places.first()).copied()
@@ -278,20 +278,25 @@ impl<'c> Risk<'c> {
     }
 }
 
-/// The warnings about the risks that a change introduces and does not acknowledge.
-pub(crate) fn introduced(before: &Site, after: &Site) -> Vec<FileDiagnostic> {
+/// The risks that a change introduces, with a warning for each that no comment acknowledges.
+pub(crate) fn introduced(before: &Site, after: &Site) -> Report {
     let old = (!before.files.is_empty()).then_some(before);
     let server = Change::new(old.map(Site::configuration), after.configuration());
     let manager = Change::new(old.map(Site::manager_configuration), after.manager_configuration());
     let by_program = [
         (Product::MailServer, mail_server_risks(&server, before, after)),
-        (Product::Manager, manager.introduced(before, listeners::find)),
+        (Product::Manager, manager.introduced(BySide { before, after }, listeners::find)),
     ];
 
     // One line can cause a risk on many endpoints, and in both programs.
     let mut merged = BTreeMap::new();
+    let mut acknowledged = BTreeSet::new();
     for (program, risks) in by_program {
-        for risk in risks {
+        for risk in risks.into_iter().filter(|risk| !risk.nodes.is_empty()) {
+            if risk.is_acknowledged_by_change(before, after) {
+                acknowledged.insert(risk.code);
+                continue;
+            }
             let Some(place) = risk.place_to_report(before, after) else { continue };
             // One line can also name many keys, and each needs its own repair.
             let is_distinct = risk.is_removal || risk.code == Code::WrongKey;
@@ -321,15 +326,16 @@ pub(crate) fn introduced(before: &Site, after: &Site) -> Vec<FileDiagnostic> {
         found.push(FileDiagnostic { file: place.file.to_owned(), diagnostic });
     }
     found.sort_by(FileDiagnostic::cmp_position);
-    found
+    Report { diagnostics: found, acknowledged }
 }
 
 fn mail_server_risks<'c>(server: &Change<'c>, before: &'c Site, after: &'c Site) -> Vec<Risk<'c>> {
-    let mut risks = server.introduced(before, listeners::find);
+    let sites = BySide { before, after };
+    let mut risks = server.introduced(sites, listeners::find);
     for find in
         [values::find, addresses::shared, addresses::without_topology, addresses::unknown_owners]
     {
-        risks.extend(server.introduced(before, find));
+        risks.extend(server.introduced(sites, find));
     }
     risks.extend(addresses::missing(server));
     risks.retain(|risk| !risk.nodes.is_empty());
@@ -342,14 +348,16 @@ fn mail_server_risks<'c>(server: &Change<'c>, before: &'c Site, after: &'c Site)
     };
     // What `global` loses by itself, each subcluster may have.
     let is_partial = before.has_only_global() && after.has_only_global();
-    for risk in server.effects(&PolicyScripts::new(before, after)) {
+    let had_samples = server.same_nodes(&before.nodes_with_samples(Product::MailServer));
+    for mut risk in server.effects(&PolicyScripts::new(before, after)) {
+        risk.nodes -= &had_samples;
         let may_be_in_subcluster = is_partial && risk.is_removal;
         if !is_repeated(&risk) && !may_be_in_subcluster {
             risks.push(risk);
         }
     }
 
-    risks.extend(server.without_known(before, keys::find(after), |_| keys::find(before)));
+    risks.extend(server.without_known(sites, keys::find(after), |_| keys::find(before)));
     risks.extend(keys::replaced(before, after));
     risks
 }
@@ -362,7 +370,7 @@ fn is_changed(before: &Site, after: &Site, path: &str) -> bool {
 }
 
 /// Removed text has no line for a comment. An older comment does not count, or it would hide all later removals.
-fn adds_acknowledgment(before: &Site, after: &Site, code: Code) -> bool {
+pub(crate) fn adds_acknowledgment(before: &Site, after: &Site, code: Code) -> bool {
     after.files.iter().any(|(path, file)| {
         let old = || before.files.get(path).map_or(0, |old| old.acknowledgments.count(code));
         let count = file.acknowledgments.count(code);

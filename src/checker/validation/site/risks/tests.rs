@@ -14,7 +14,7 @@ fn main(text: &str) -> TestFiles {
 }
 
 fn codes(before: &TestFiles, after: &TestFiles) -> String {
-    let found = introduced(&before.site(), &after.site());
+    let found = introduced(&before.site(), &after.site()).diagnostics;
     Vec::from_iter(found.iter().map(|risk| risk.diagnostic.code.name())).join(" ")
 }
 
@@ -293,7 +293,9 @@ fn risks_are_compared_per_node() {
     let before =
         main("include \"node.conf\"").with(&[("mta1/node.conf", risky), ("mta2/node.conf", safe)]);
     let spread = before.clone().with(&[("mta2/node.conf", risky)]);
-    let [found] = &introduced(&before.site(), &spread.site())[..] else { panic!("expected one") };
+    let [found] = &introduced(&before.site(), &spread.site()).diagnostics[..] else {
+        panic!("expected one")
+    };
     assert_eq!(
         found.diagnostic.help.as_deref(),
         Some(

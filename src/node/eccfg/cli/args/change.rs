@@ -35,7 +35,7 @@ pub struct SubmitOptions {
     /// Commit message [default: a summary of the change].
     #[arg(short, long, value_name = "TEXT", allow_hyphen_values = true)]
     pub message: Option<String>,
-    /// Do not prompt for confirmation, even for a risky change.
+    /// Do not prompt for confirmation, and acknowledge the risks of the change.
     #[arg(short, long)]
     pub yes: bool,
     /// Only show the change, what would delay it, and which earlier changes would roll out with it.

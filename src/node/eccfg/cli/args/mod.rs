@@ -256,7 +256,7 @@ pub enum EccfgCommand {
     Rollout(RolloutOptions),
     /// Commit local changes and deploy them to the nodes.
     ///
-    /// The changes are validated first. On a terminal, a risk or a private key in clear text needs confirmation. This node loads them like any other node.
+    /// The changes are validated first. A new risk needs confirmation on a terminal, or --yes. This node loads them like any other node.
     #[command(after_help = examples(&[
         "eccfg commit -m 'Listen on the new address'",
         "eccfg commit --add-all -m 'Add a relay' default",

@@ -36,7 +36,7 @@ pub enum ChangesCommand {
 
 #[derive(Debug, Args)]
 pub struct ApproveOptions {
-    /// Do not prompt for confirmation.
+    /// Do not prompt for confirmation. Requires --digest or --commit, as does a command without a terminal.
     #[arg(short, long)]
     pub yes: bool,
     /// Approve only if the proposal is still at this commit.

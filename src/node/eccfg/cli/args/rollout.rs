@@ -52,9 +52,16 @@ pub enum RolloutCommand {
     Abort(RolloutTarget),
     /// Send all pending changes to all nodes together.
     ///
-    /// A stopped rollout has to be retried first.
+    /// Lists the changes, and asks for confirmation unless you name their newest revisions. A stopped rollout has to be
+    /// retried first.
     #[command(after_help = examples(&["eccfg rollout promote", "eccfg rollout promote 47"]))]
-    Promote(RolloutTarget),
+    Promote {
+        #[command(flatten)]
+        target: RolloutTarget,
+        /// Fail unless the newest change to global is this revision.
+        #[arg(long, value_name = "REVISION", requires = "revision")]
+        global_revision: Option<u64>,
+    },
     /// Restart a stopped rollout from the first wave.
     ///
     /// That includes the stopped change and all commits since, which are listed. Without a stop, it has the nodes

@@ -1,8 +1,7 @@
 //! `eccfg subcluster copy`: creates a subcluster with another's history, or commits another's files over its own.
 
 use ecconfigd_api::output::CommitResult;
-use ecconfigd_api::{CommitRequest, CopyRequest, SubclusterRevision};
-use ecconfigd_base::message::Message;
+use ecconfigd_api::{CommitRequest, CopyRequest, SubclusterRevision, stopped_source};
 use ecconfigd_client::{Remote, SubclusterHead, percent_encode};
 use hyper::Method;
 
@@ -77,12 +76,9 @@ impl SubclusterCopy<'_> {
         result: &mut CommitResult,
     ) -> Result<Completion, Error> {
         let Self { session, submit, source, destination } = *self;
-        // The stop will not apply to the copy. Also with `--quiet`, which is how a job would run this.
+        // The server refuses too, but a dry run does not reach it.
         if request_status(remote, source)?.holds_back(revision) {
-            ecconfigd_base::print::warning(
-                Message::new(format!("this includes changes that a stop holds back in {source}"))
-                    .hint(format!("to see why, run `eccfg rollout --subcluster {source}`")),
-            );
+            return Err(Error::Refused(stopped_source(source, revision)));
         }
         if submit.dry_run {
             session.output.info(format_args!(

@@ -2,6 +2,7 @@
 
 mod gates;
 mod history;
+mod promote;
 mod status;
 mod stop;
 #[cfg(test)]
@@ -61,7 +62,11 @@ pub fn run(
         Pause(target) => (RolloutAction::Pause, target),
         Resume(target) => (RolloutAction::Resume, target),
         Abort(target) => (RolloutAction::Abort, target),
-        Promote(target) => (RolloutAction::Promote, target),
+        Promote { target, global_revision } => {
+            let own = target.revision.as_deref().map(parse_revision).transpose()?.flatten();
+            printer.set_result(promote::run(session, remote, &subcluster, own, global_revision)?);
+            return Ok(());
+        }
         Retry { target, .. } => (RolloutAction::Retry, target),
     };
     let result =

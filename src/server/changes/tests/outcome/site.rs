@@ -326,6 +326,8 @@ impl TestSite {
             actor: Actor::Root,
             rights: PushRights::All,
             force_invalid,
+            allowed_risks: &Default::default(),
+            scheduled: None,
             source,
             cluster: None,
         };

@@ -1,15 +1,18 @@
 //! The part of a commit form that says how the change will reach the nodes, and can retry a stop or make it urgent.
 
 use ecconfigd_api::{CommitResponse, ROLLOUT_NOTICE, is_held_back};
-use ecconfigd_git::protocol::{NOW, RETRY};
+use ecconfigd_git::protocol::{ALLOW, NOW, RETRY};
 
 use crate::html::{HtmlForm, Notice, Phrase, Tone};
 use crate::visit::Visit;
 
 const FIELD: &str = "rollout";
+/// Holds the push option that acknowledges the risks in the preview.
+const ACKNOWLEDGMENT: &str = "acknowledgment";
 
-/// Like [`add`], after a dry run. For a proposal, the approver chooses.
+/// Like [`add`], after a dry run, whose risks the form acknowledges. For a proposal, the approver chooses.
 pub(in crate::pages) fn add_for(form: HtmlForm, preview: &CommitResponse) -> HtmlForm {
+    let form = form.hidden(ACKNOWLEDGMENT, preview.acknowledgment().unwrap_or_default());
     add(form, preview.rollout.as_deref().filter(|_| !preview.needs_approval))
 }
 
@@ -37,9 +40,11 @@ pub(in crate::pages) fn notice(forecast: &str) -> Notice {
 
 /// The push options of the submitted choice.
 pub(in crate::pages) fn push_options(visit: &Visit) -> Vec<String> {
-    // The field comes from the browser, and could otherwise carry any push option.
-    let offered = [NOW, RETRY].into_iter();
-    offered.filter(|option| *option == visit.parameters.get(FIELD)).map(str::to_owned).collect()
+    // The fields come from the browser, and could otherwise carry any push option.
+    let choice = [NOW, RETRY].into_iter().find(|option| *option == visit.parameters.get(FIELD));
+    let acknowledgment = Some(visit.parameters.get(ACKNOWLEDGMENT))
+        .filter(|option| option.split('=').next() == Some(ALLOW));
+    choice.into_iter().chain(acknowledgment).map(str::to_owned).collect()
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! `GET /subclusters/NAME/access?account=NAME&path=PATH`: whether an account may change a file, and why.
 
 use ecconfigd_api::query::parameter;
-use ecconfigd_changes::active_settings;
+use ecconfigd_changes::{ClusterFacts, active_settings};
 use ecconfigd_control::Error;
 use ecconfigd_policy::access::Action;
 use ecconfigd_policy::explain;
@@ -31,8 +31,10 @@ pub(crate) async fn get(call: Call<'_>) -> HandlerResult {
     let shared = app.clone();
     let work = move || {
         let rights = shared.accounts.get(&account).map(|account| account.rights);
-        active_settings(&shared.store)
-            .map(|active| explain(&active, &account, rights.as_ref(), &name, &path))
+        let administrators = shared.settings_administrators();
+        active_settings(&shared.store).map(|active| {
+            explain(&active, &administrators, &account, rights.as_ref(), &name, &path)
+        })
     };
     Ok(json::ok(&app.pools.reads.run_for(caller, work).await??))
 }

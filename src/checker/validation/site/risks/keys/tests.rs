@@ -29,7 +29,7 @@ fn site(text: &str, identity: &Identity) -> TestFiles {
 #[track_caller]
 fn expect(before: &TestFiles, after: &TestFiles, expected: &[&str]) {
     let mut warnings = Vec::new();
-    for found in introduced(&before.site(), &after.site()) {
+    for found in introduced(&before.site(), &after.site()).diagnostics {
         let diagnostic = found.diagnostic;
         if ["wrong-key", "expired-certificate"].contains(&diagnostic.code.name()) {
             warnings.push(format!("{}: {}", diagnostic.message, diagnostic.help.unwrap()));
