@@ -11,6 +11,7 @@ use std::thread;
 use std::time::Duration;
 
 use crate::fixture::machine::{HealthyPeer, Machine};
+use crate::fixture::page::KillOnDrop;
 use crate::fixture::{Clone, Random, Server, eventually, rounds, text};
 use crate::merge_like_git::random::RandomChoice;
 use crate::update_stages::{UpdateStage, WatchedProcess, without_timeout};
@@ -128,6 +129,27 @@ fn revision_is_reverted_if_the_mail_server_is_not_healthy_in_time() {
         assert!(printed.contains("failed its health check on this node"), "{printed}");
         assert!(printed.contains(reason), "{printed}");
         assert_eq!(site.live(), "first\n");
+    }
+}
+
+#[test]
+fn undo_or_abort_ends_the_wait_for_a_healthy_mail_server() {
+    for (update, when_sick, end) in [
+        (&["watch"][..], "exit 1", "undo --yes"),
+        (&["pull", "--auto"], "sleep 600", "rollout abort"),
+    ] {
+        let site = Site::new(255);
+        let administrator = Machine::named(&site.server, "desk");
+        site.healthy_if(&format!("if grep -q sick $runs; then {when_sick}; fi"));
+        site.clone.push_file("default/a.conf", "sick\n");
+        let mut agent = site.machine.eccfg(update);
+        let _agent = KillOnDrop(agent.env("ECCFG_RELOAD", site.reload_command()).spawn().unwrap());
+        let runs = |content: &str| fs::read_to_string(&site.runs).unwrap() == content;
+        eventually("the mail server loads the change", || runs("sick\n"));
+
+        administrator.ok(end);
+
+        eventually("the mail server has its files again", || runs("first\n"));
     }
 }
 

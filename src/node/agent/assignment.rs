@@ -10,6 +10,7 @@ use git2::Oid;
 use super::heads::head_release;
 use crate::node::settings::node_settings;
 use crate::report::own_name;
+use crate::state::AgentState;
 use crate::{Context, Error};
 
 /// A server's response to a poll.
@@ -46,6 +47,15 @@ impl ServerAssignment {
         assignment.settings.get_or_insert_with(|| node_settings(working_copy));
         Ok(Self { assignment, is_derived, is_confirmed: false })
     }
+}
+
+/// Whether the release that is on trial has been stopped or undone since. False unless a server says so quickly.
+pub fn is_trial_withdrawn(context: Context<'_>) -> bool {
+    let Ok(working_copy) = context.host.open_working_copy() else { return false };
+    let Ok(Some(node)) = own_name(context, &working_copy) else { return false };
+    let Some(memory) = AgentState::load(&working_copy.paths.state).memory else { return false };
+    let news = context.host.try_assignment(&working_copy, node);
+    news.is_some_and(|news| memory.is_trial_ended_by(&news))
 }
 
 /// The revision numbers of a release, ordered by subcluster.

@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 use std::{fs, io};
 
+use ecconfigd_api::Assignment;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_client::{Credentials, RedactedReport, Remote, TransferProgress};
 use ecconfigd_momentum::{Address, ClusterBoot};
@@ -76,6 +77,9 @@ pub trait AgentHost {
 
     /// Sends the node's report if a server responds quickly. Never prompts.
     fn try_report(&self, working_copy: &WorkingCopy, report: RedactedReport);
+
+    /// The assignment of `node`, if a server responds quickly. Never prompts.
+    fn try_assignment(&self, working_copy: &WorkingCopy, node: String) -> Option<Assignment>;
 }
 
 impl Context<'_> {
@@ -203,6 +207,10 @@ pub(crate) mod tests {
         }
 
         fn try_report(&self, _: &WorkingCopy, _: RedactedReport) {
+            unreachable!()
+        }
+
+        fn try_assignment(&self, _: &WorkingCopy, _: String) -> Option<Assignment> {
             unreachable!()
         }
     }

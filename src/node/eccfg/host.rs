@@ -1,13 +1,14 @@
 //! What eccfg does for the agent.
 
 use ecconfigd_agent::{AgentEvent, AgentHost, Error, Login};
+use ecconfigd_api::Assignment;
 use ecconfigd_api::output::FilesResult;
 use ecconfigd_client::{Credentials, PasswordSource, RedactedReport, Remote, TransferProgress};
 use ecconfigd_momentum::Address;
 use ecconfigd_worktree::{Checkout, WorkingCopy, WorkingCopyPaths};
 use rustls::ClientConfig;
 
-use crate::connection::best_effort::try_report;
+use crate::connection::best_effort::{try_assignment, try_report};
 use crate::connection::subcluster::authorize_checkout;
 use crate::login::LoginAs;
 use crate::output::events::print_event;
@@ -75,5 +76,9 @@ impl AgentHost for Session {
 
     fn try_report(&self, working_copy: &WorkingCopy, report: RedactedReport) {
         try_report(self, working_copy, report);
+    }
+
+    fn try_assignment(&self, working_copy: &WorkingCopy, node: String) -> Option<Assignment> {
+        try_assignment(self, working_copy, node)
     }
 }

@@ -209,8 +209,7 @@ impl NodeMemory {
             }
             return;
         }
-        let confirm = self.assignment.settings.as_ref().map_or(0, |settings| settings.confirm);
-        self.health = before.after_failed_check(now, confirm);
+        self.health = before.after_failed_check(now, self.confirm_time());
         if let Phase::Watching { downs } = &mut self.phase
             && before.is_passing()
             && !self.assignment.is_held
@@ -220,6 +219,23 @@ impl NodeMemory {
                 self.health = HealthRecord::Unhealthy;
             }
         }
+    }
+
+    /// For how many seconds the health checks may fail. That time keeps a restart from failing good files, so those
+    /// that are stopped or undone get none, unless the node stays with them because the assigned ones have failed.
+    fn confirm_time(&self) -> u32 {
+        let is_leaving = self.is_withdrawn(self.current) && !self.has_assigned_failed();
+        match &self.assignment.settings {
+            Some(settings) if !is_leaving || self.current.is_foreign => settings.confirm,
+            _ => 0,
+        }
+    }
+
+    /// Whether `news`, which a server has sent during the trial of `current`, ends the wait for a healthy mail server.
+    pub fn is_trial_ended_by(&self, news: &Assignment) -> bool {
+        !self.has_seen_later(&self.subcluster, news)
+            && !self.is_withdrawn(self.current)
+            && news.is_withdrawn(self.current.release)
     }
 
     /// Whether nothing but health checks has happened between the two. Otherwise a check that began with one may be

@@ -6,8 +6,8 @@ use std::os::unix::fs::FileExt;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
-use std::sync::mpsc::channel;
-use std::time::Duration;
+use std::sync::mpsc::{Receiver, channel};
+use std::time::{Duration, Instant};
 use std::{env, thread};
 
 use ecconfigd_api::{FailureStage, NodeFailure};
@@ -27,6 +27,8 @@ use crate::{Context, Error};
 
 /// A command that runs longer is killed, along with its process group.
 const TIMEOUT: Duration = Duration::from_secs(120);
+/// How often a running command is tested for [`ShellCommand::is_cancelled`].
+const CANCEL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Absolute, so that the child's `PATH` cannot choose it.
 const SHELL: &str = "/bin/sh";
@@ -42,6 +44,9 @@ pub fn has_program(context: Context<'_>, name: &str) -> bool {
         && env::split_paths(&context.search_path()).any(|directory| directory.join(name).exists())
 }
 
+/// Whether the result of a running command no longer matters.
+pub type Cancellation = fn(Context<'_>) -> bool;
+
 /// A command line for `sh`.
 pub struct ShellCommand<'a> {
     pub(crate) context: Context<'a>,
@@ -52,6 +57,8 @@ pub struct ShellCommand<'a> {
     /// An extra environment variable for the command.
     pub(crate) variable: Option<(&'a str, &'a Path)>,
     pub(crate) time_limit: Duration,
+    /// Ends the command before `time_limit`, with the same result.
+    pub(crate) is_cancelled: Cancellation,
 }
 
 /// A command that failed, timed out or could not be started.
@@ -106,7 +113,15 @@ impl<'a> ShellCommand<'a> {
     /// Creates a command with no input and a two-minute timeout.
     pub fn new(context: Context<'a>, name: &'a str, line: &'a str) -> Self {
         let name = command_name(name, line);
-        Self { context, name, line, input: b"", variable: None, time_limit: TIMEOUT }
+        Self {
+            context,
+            name,
+            line,
+            input: b"",
+            variable: None,
+            time_limit: TIMEOUT,
+            is_cancelled: |_| false,
+        }
     }
 
     /// Returns when the command exits, even if a daemon that it started still has its output open.
@@ -145,12 +160,24 @@ impl<'a> ShellCommand<'a> {
             let _ = killpg(group, SIGKILL);
             return Err(error.into());
         }
-        let Ok(status) = receiver.recv_timeout(self.time_limit) else {
+        let status = self.wait(&receiver).inspect_err(|_| {
             // This fails if the command has just exited.
             let _ = killpg(group, SIGKILL);
-            return Err(CommandFailureCause::TimedOut(self.time_limit));
-        };
+        })?;
         Ok(Output { status: status?, stdout: stdout.finish()?, stderr: stderr.finish()? })
+    }
+
+    fn wait<T>(&self, exit: &Receiver<T>) -> Result<T, CommandFailureCause> {
+        let start = Instant::now();
+        loop {
+            let remaining = self.time_limit.saturating_sub(start.elapsed());
+            if let Ok(status) = exit.recv_timeout(remaining.min(CANCEL_INTERVAL)) {
+                return Ok(status);
+            }
+            if remaining <= CANCEL_INTERVAL || (self.is_cancelled)(self.context) {
+                return Err(CommandFailureCause::TimedOut(self.time_limit.min(start.elapsed())));
+            }
+        }
     }
 }
 

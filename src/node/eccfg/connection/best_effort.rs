@@ -5,10 +5,10 @@ use std::sync::mpsc::channel;
 use std::thread;
 use std::time::Duration;
 
-use ecconfigd_api::{AcceptedCommits, NodeStatus};
+use ecconfigd_api::{AcceptedCommits, Assignment, NodeStatus};
 use ecconfigd_client as client;
 use ecconfigd_client::{
-    Credentials, HeadsQuery, PasswordSource, RedactedReport, Remote, SubclusterHead,
+    Credentials, HeadsQuery, HeadsResponse, PasswordSource, RedactedReport, Remote, SubclusterHead,
 };
 use ecconfigd_worktree::WorkingCopy;
 use git2::Oid;
@@ -79,18 +79,40 @@ pub fn try_nodes(
 
 /// Sends this node's report, if a server responds quickly.
 pub fn try_report(session: &Session, working_copy: &WorkingCopy, report: RedactedReport) {
+    try_poll(session, working_copy, None, Some(report));
+}
+
+/// The assignment of this node, if a server responds quickly.
+pub fn try_assignment(
+    session: &Session,
+    working_copy: &WorkingCopy,
+    node: String,
+) -> Option<Assignment> {
+    match try_poll(session, working_copy, Some(node), None)? {
+        HeadsResponse::Heads { heads, .. } => heads.into_iter().find_map(|head| head.assignment),
+        HeadsResponse::Unchanged { .. } => None,
+    }
+}
+
+fn try_poll(
+    session: &Session,
+    working_copy: &WorkingCopy,
+    node: Option<String>,
+    report: Option<RedactedReport>,
+) -> Option<HeadsResponse> {
     let names: Vec<String> = working_copy.subclusters().into_iter().map(str::to_owned).collect();
     // Servers ignore a report that is sent with a password for a node that has a key.
     let key = session.node_credentials().ok().filter(|own| own.source == PasswordSource::NodeKey);
-    let Some(credentials) = key.or_else(|| known_credentials(session)) else { return };
+    let credentials = key.or_else(|| known_credentials(session))?;
     try_request_as(session, working_copy, credentials, move |remote| {
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         remote.poll_heads(&HeadsQuery {
             names: &names,
-            report: Some(&report),
+            node: node.as_deref(),
+            report: report.as_ref(),
             ..HeadsQuery::default()
         })
-    });
+    })
 }
 
 fn try_request<T: Send + 'static>(

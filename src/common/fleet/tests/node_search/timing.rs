@@ -339,3 +339,42 @@ fn canary_that_comes_back_with_edits_rejects_the_release() {
         assert_eq!(memory.has_rejected_assignment(true), is_rejected, "{before} {after}");
     }
 }
+
+#[test]
+fn undo_or_abort_ends_the_confirm_time() {
+    let revert = NodeAction::Try(Files::of(0).tree());
+    for retries in [0, 1] {
+        for before in ["+", "+-"] {
+            let mut node = Node::watching();
+            node.checks(before);
+            let withdrawn = Releases::from_iter([1]);
+            let orders = Orders { withdrawn, retries, ..Orders::default() };
+            node.receive(orders.assignment(), orders.files());
+            assert_eq!(node.checks("-"), revert, "{before} with {retries} retries");
+        }
+    }
+}
+
+#[test]
+fn withdrawn_release_keeps_the_confirm_time_if_the_assigned_one_has_failed() {
+    let mut node = Node::watching();
+    node.world.memory.reject(Files::of(0).tree());
+    let orders = Orders { withdrawn: Releases::from_iter([1]), ..Orders::default() };
+    node.receive(orders.assignment(), orders.files());
+    assert_eq!(node.checks("+-"), NodeAction::Wait);
+}
+
+#[test]
+fn only_a_new_withdrawal_from_a_current_server_ends_a_trial() {
+    let mut node = Node::watching();
+    let stopped = Orders { withdrawn: Releases::from_iter([1]), ..Orders::default() };
+    let replaced = Orders { assigned: 2, ..Orders::default() };
+    let memory = &node.world.memory;
+    assert!(memory.is_trial_ended_by(&stopped.assignment()));
+    assert!(!memory.is_trial_ended_by(&replaced.assignment()));
+    assert!(!memory.is_trial_ended_by(&Assignment { generation: 0, ..stopped.assignment() }));
+
+    // A withdrawn snapshot is the last resort, and gets its whole trial.
+    node.receive(stopped.assignment(), stopped.files());
+    assert!(!node.world.memory.is_trial_ended_by(&stopped.assignment()));
+}
