@@ -42,7 +42,7 @@ impl Node {
     fn eccfg(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_eccfg"));
         command.arg("--root").arg(&self.0).args(arguments).stdin(Stdio::null());
-        command.env("ECCFG_RELOAD", "true").env_remove("ECCFG_PASSWORD");
+        command.env("ECCFG_RELOAD", "true").env("ECCFG_PROBE", "off").env_remove("ECCFG_PASSWORD");
         command
     }
 

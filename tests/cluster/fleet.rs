@@ -65,8 +65,11 @@ impl Node {
             loaded_config.display()
         );
         let quoted = |text: &str| shlex::try_quote(text).unwrap().into_owned();
-        let settings =
-            format!("ECCFG_RELOAD={}\nECCFG_HEALTH={}\n", quoted(&reload), quoted(&health));
+        let settings = format!(
+            "ECCFG_RELOAD={}\nECCFG_HEALTH={}\nECCFG_PROBE=off\n",
+            quoted(&reload),
+            quoted(&health)
+        );
         fs::write(etc.join("environment"), settings).unwrap();
         fs::copy(conf, loaded_config).unwrap();
         node

@@ -11,7 +11,7 @@ use std::thread;
 use std::time::Duration;
 
 use crate::fixture::machine::{HealthyPeer, Machine};
-use crate::fixture::page::KillOnDrop;
+use crate::fixture::watch::Watch;
 use crate::fixture::{Clone, Random, Server, eventually, rounds, text};
 use crate::merge_like_git::random::RandomChoice;
 use crate::update_stages::{UpdateStage, WatchedProcess, without_timeout};
@@ -143,7 +143,7 @@ fn undo_or_abort_ends_the_wait_for_a_healthy_mail_server() {
         site.healthy_if(&format!("if grep -q sick $runs; then {when_sick}; fi"));
         site.clone.push_file("default/a.conf", "sick\n");
         let mut agent = site.machine.eccfg(update);
-        let _agent = KillOnDrop(agent.env("ECCFG_RELOAD", site.reload_command()).spawn().unwrap());
+        let _agent = Watch::of(&site.machine, agent.env("ECCFG_RELOAD", site.reload_command()));
         let runs = |content: &str| fs::read_to_string(&site.runs).unwrap() == content;
         eventually("the mail server loads the change", || runs("sick\n"));
 

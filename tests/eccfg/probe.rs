@@ -3,19 +3,24 @@
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpListener};
 use std::process::Command;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::{fs, io, thread};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use crate::fixture::machine::{HealthyPeer, Machine};
-use crate::fixture::{Clone, Server, eventually, text};
+use crate::fixture::watch::Watch;
+use crate::fixture::{Clone, Server, eventually, reserve_port, text};
 
 struct Site {
     server: Server,
     clone: Clone,
     node: Machine,
     endpoint: SocketAddr,
+    /// Whether connections are closed without a greeting, as by a mail server that is starting.
+    is_closed: Arc<AtomicBool>,
 }
 
 impl Site {
@@ -32,7 +37,12 @@ impl Site {
         let loaded = node.etc("loaded");
         fs::write(&loaded, "250 550").unwrap();
         let endpoint = listener.local_addr().unwrap();
+        let is_closed = Arc::new(AtomicBool::new(false));
+        let refuses = is_closed.clone();
         let serve = move |stream: io::Result<_>| -> io::Result<()> {
+            if refuses.load(Ordering::SeqCst) {
+                return Ok(());
+            }
             let mut stream: std::net::TcpStream = stream?;
             let replies = fs::read(&loaded)?;
             let is_outside = stream.peer_addr()?.ip() != endpoint.ip();
@@ -59,7 +69,7 @@ impl Site {
             Ok(())
         };
         thread::spawn(move || listener.incoming().for_each(|stream| _ = serve(stream)));
-        Self { server, clone, node, endpoint }
+        Self { server, clone, node, endpoint, is_closed }
     }
 
     fn eccfg(&self, arguments: &[&str]) -> Command {
@@ -99,8 +109,8 @@ fn open_relay_is_reverted_unless_the_check_is_removed() {
 }
 
 #[test]
-fn empty_stanza_reverts_an_open_relay() {
-    let site = Site::new("probe { }");
+fn open_relay_is_reverted_without_a_stanza() {
+    let site = Site::new("");
     let _peer = HealthyPeer::of(&site.server);
     assert!(site.update("250 551", &[]).0);
     assert!(!text(&site.eccfg(&["doctor"]).output().unwrap()).contains("relay"));
@@ -164,17 +174,19 @@ fn check_that_failed_before_is_only_reported_until_it_passes() {
 }
 
 #[test]
-fn without_a_stanza_the_listeners_of_this_node_are_only_reported() {
+fn listener_in_the_files_that_has_never_worked_is_only_reported() {
     let site = Site::new("");
+    let [closed, disabled, http] = [(); 3].map(|()| reserve_port());
     let listeners = format!(
-        "ESMTP_Listener {{ Listen \":{}\" {{ }} Listen \"127.0.0.1:1\" {{ }} \
-         Listen \"127.0.0.1:2\" {{ Enable = false }} }}\nHTTP_Listener {{ Listen \":3\" {{ }} }}\n",
+        "ESMTP_Listener {{ Listen \":{}\" {{ }} Listen \"127.0.0.1:{closed}\" {{ }} \
+         Listen \"127.0.0.1:{disabled}\" {{ Enable = false }} }}\nHTTP_Listener {{ Listen \":{http}\" {{ }} }}\n",
         site.endpoint.port()
     );
     site.clone.push_file("mta1/ecelerity.conf", listeners);
     assert!(site.eccfg(&["pull"]).env_remove("ECCFG_PROBE").output().unwrap().status.success());
     let details = site.node.node_details();
-    assert!(details.contains(" 127.0.0.1:1: no SMTP service: connection refused\n"), "{details}");
+    let expected = format!(" 127.0.0.1:{closed}: no SMTP service: connection refused\n");
+    assert!(details.contains(&expected), "{details}");
     assert!(!details.contains("; "), "{details}");
 }
 
@@ -205,8 +217,8 @@ fn empty_stanza_reverts_a_lost_extension_unless_the_configuration_drops_it() {
 }
 
 #[test]
-fn without_a_stanza_a_lost_extension_is_only_reported() {
-    let site = Site::new("");
+fn with_reverts_turned_off_a_lost_extension_is_only_reported() {
+    let site = Site::new("probe { revert = no }");
     assert!(site.update("250 550 AUTH PLAIN", &[]).0);
     assert!(!site.node.node_details().contains("SMTP probe"));
     assert!(site.update("250 550", &[]).0);
@@ -236,6 +248,94 @@ fn node_reports_that_it_ignores_the_stanza() {
     let site = Site::new(PROBE);
     assert!(site.update("550 250", &[("ECCFG_PROBE", "off")]).0);
     assert!(site.node.node_details().contains("ECCFG_PROBE=off disables the probe stanza"));
+}
+
+#[test]
+fn node_without_a_probe_is_not_listed_unless_the_site_has_asked_for_checks() {
+    let site = Site::new("");
+    for (replies, probe) in [("250 551", "off"), ("250 552", "")] {
+        let variables = [("ECCFG_PROBE", probe), ("ECCFG_LISTENERS", "true")];
+        assert!(site.update(replies, &variables).0);
+        assert!(!site.node.node_details().contains("SMTP probe"));
+    }
+}
+
+#[test]
+fn change_that_passes_while_the_probe_only_reports_is_the_baseline_of_the_next() {
+    let site = Site::new("");
+    let _peer = HealthyPeer::of(&site.server);
+    let global = site.server.git().clone_of("global");
+    assert!(site.update("250 550 AUTH PLAIN", &[]).0);
+    assert!(!site.update("250 550 OPEN", &[]).0);
+
+    global.push_file("ecconfigd.conf", "probe { revert = no }");
+    assert!(site.eccfg(&["pull", "--retry"]).output().unwrap().status.success());
+    assert_eq!(site.loaded(), "250 550 OPEN");
+
+    global.push_file("ecconfigd.conf", "probe { revert = yes }");
+    let (is_kept, printed) = site.update("250 551 OPEN", &[]);
+    assert!(is_kept, "{printed}");
+    assert!(site.update("250 551 SIZE", &[]).0);
+    assert!(!site.update("250 552 OPEN", &[]).0, "the relay was closed again");
+}
+
+#[test]
+fn ports_may_stay_closed_for_the_confirm_time_after_the_trial() {
+    let site = Site::new("nodes { confirm = 8 } rollout { waves = ( \"50%\" ) bake = 600 }");
+    site.eccfg(&["pull", "--auto"]).output().unwrap();
+    let _watch = Watch::of(&site.node, &mut site.eccfg(&["watch"]));
+    site.clone.push_file("a.conf", "251 550");
+    let is_healthy = || {
+        let nodes = site.server.curl("/nodes?subcluster=default").send().json();
+        nodes[0]["loaded"] == 3 && nodes[0]["health"] == "healthy"
+    };
+    eventually("the trial passes", is_healthy);
+
+    // The health check passes throughout.
+    site.is_closed.store(true, Ordering::SeqCst);
+    eventually("the probe fails", || !is_healthy());
+    assert_eq!(site.loaded(), "251 550");
+    site.is_closed.store(false, Ordering::SeqCst);
+    eventually("the mail server is back with the change", is_healthy);
+
+    site.is_closed.store(true, Ordering::SeqCst);
+    eventually("the node reverts", || site.loaded() == "250 550");
+}
+
+#[test]
+fn closed_port_fails_a_trial_at_once_unless_the_mail_server_is_starting() {
+    for (health, is_kept) in [("true", false), ("mkdir $started && exit 1; true", true)] {
+        let site = Site::new("");
+        let _peer = HealthyPeer::of(&site.server);
+        assert!(site.update("250 551", &[]).0);
+        site.clone.push_file("a.conf", "250 552");
+        let [loaded, started, go] = ["loaded", "started", "go"].map(|name| site.node.etc(name));
+        let health = format!(
+            "started={}; grep -q 551 {} || {{ {health}; }}",
+            started.display(),
+            loaded.display()
+        );
+        // The reload waits until the port is closed.
+        let file = site.node.conf.join("a.conf");
+        let go_path = go.display();
+        let reload = format!(
+            "cp {} {} && until [ -e {go_path} ]; do sleep 0.05; done",
+            file.display(),
+            loaded.display()
+        );
+        let mut pull = site.eccfg(&["pull"]);
+        pull.env("ECCFG_HEALTH", health).env("ECCFG_RELOAD", reload);
+        let mut pull = Watch::of(&site.node, &mut pull);
+        eventually("the reload begins", || site.loaded() == "250 552");
+        site.is_closed.store(true, Ordering::SeqCst);
+        fs::write(&go, "").unwrap();
+
+        eventually("the probe has failed", || started.exists() || site.loaded() == "250 551");
+        site.is_closed.store(false, Ordering::SeqCst);
+
+        assert_eq!(pull.child.wait().unwrap().success(), is_kept);
+        assert_eq!(site.loaded() == "250 552", is_kept);
+    }
 }
 
 #[test]

@@ -51,6 +51,7 @@ fn hint_fixes_a_working_copy_in_a_container_image() {
         .arg(if nix::unistd::geteuid().is_root() { "redirect_dir=off" } else { "userxattr" })
         .env("ECCFG_PASSWORD", &machine.password)
         .env("ECCFG_RELOAD", "true")
+        .env("ECCFG_PROBE", "off")
         .output()
         .unwrap();
     if output.status.code() == Some(99) {

@@ -42,5 +42,5 @@ def _pull(server, node):
     console.write_text(f"#!/bin/sh\n! grep -q relay {_file(server, node)} || echo Reconfigure failed: unknown gateway\n")
     console.chmod(0o755)
     environment = {"PATH": f"{server.root}:{os.environ['PATH']}", "ECCFG_RELOAD": "ec_console config reload",
-                   "ECCFG_HEALTH": "true"}
+                   "ECCFG_HEALTH": "true", "ECCFG_PROBE": "off"}
     return server.eccfg(server.root / node, "pull", "--auto", code=None, env=environment)

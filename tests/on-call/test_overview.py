@@ -73,7 +73,7 @@ class Overview(TestCase):
         for subcluster in ("default", "eu"):
             server.commit(subcluster, {incident.FILE: incident.GOOD})
         server.configure('rollout { waves = ( "100%" ) bake = 600 }')
-        environment = {"PATH": os.environ["PATH"], "ECCFG_RELOAD": "true", "ECCFG_HEALTH": "true"}
+        environment = {"PATH": os.environ["PATH"], "ECCFG_RELOAD": "true", "ECCFG_HEALTH": "true", "ECCFG_PROBE": "off"}
         for name, subcluster in [("mta1", "default"), ("mta2", "eu")]:
             server.eccfg(server.root / name, "bootstrap", "--node-name", name, "--clustername", subcluster, *server.trust())
             server.eccfg(server.root / name, "pull", "--auto", env=environment)

@@ -50,7 +50,7 @@ class Rollouts(TestCase):
         self.assertIn("Unseen", browser.open(PAGE).press("Promote").text)
         self.assertIn("Waiting for mta1, mta2", browser.press("Promote").text)
         self.assertEqual(self.status()["completed"], 2)
-        environment = {"PATH": os.environ["PATH"], "ECCFG_RELOAD": "true", "ECCFG_HEALTH": "true"}
+        environment = {"PATH": os.environ["PATH"], "ECCFG_RELOAD": "true", "ECCFG_HEALTH": "true", "ECCFG_PROBE": "off"}
 
         def is_confirmed():
             self.server.eccfg(self.server.root / "mta1", "pull", "--auto", env=environment)
@@ -114,7 +114,8 @@ class Rollouts(TestCase):
                          'rollout "default" { waves = ( "canary" ) bake = 300 gates = report }')
         (counters := server.root / "counters").write_text(COUNTERS)
         counters.chmod(0o755)
-        environment = {"PATH": os.environ["PATH"], "ECCFG_RELOAD": "true", "ECCFG_HEALTH": "true", "ECCFG_METRICS": counters}
+        environment = {"PATH": os.environ["PATH"], "ECCFG_RELOAD": "true", "ECCFG_HEALTH": "true", "ECCFG_PROBE": "off",
+                       "ECCFG_METRICS": counters}
         for name in ("mta1", "mta2"):
             server.eccfg(server.root / name, "bootstrap", "--node-name", name, *server.trust())
             watch = subprocess.Popen([PROGRAMS / "eccfg", "--root", server.root / name, "watch"], env=environment,

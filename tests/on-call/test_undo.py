@@ -25,7 +25,7 @@ class Undo(TestCase):
     def eccfg(self, *args, node="mta2", **options):
         """The mail servers reject a file `changed` that says "bad"."""
         reload = f"! grep -qs bad {self.path(node, 'changed')}"
-        environment = {"PATH": os.environ["PATH"], "ECCFG_RELOAD": reload, "ECCFG_HEALTH": "true"}
+        environment = {"PATH": os.environ["PATH"], "ECCFG_RELOAD": reload, "ECCFG_HEALTH": "true", "ECCFG_PROBE": "off"}
         return self.server.eccfg(self.server.root / node, *args, env=environment, **options)
 
     def path(self, node, name):

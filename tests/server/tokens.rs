@@ -120,7 +120,12 @@ fn token_from_the_command_line_adds_a_node_but_cannot_take_one_from_another_subc
     let eccfg = |root: usize, variables: &[(&str, &str)], line: &str| -> Output {
         let mut command = Command::new(env!("CARGO_BIN_EXE_eccfg"));
         command.arg("--root").arg(roots[root].path()).args(line.split(' ')).stdin(Stdio::null());
-        command.env("ECCFG_RELOAD", "true").envs(variables.iter().copied()).output().unwrap()
+        command
+            .env("ECCFG_RELOAD", "true")
+            .env("ECCFG_PROBE", "off")
+            .envs(variables.iter().copied())
+            .output()
+            .unwrap()
     };
     let remote = [("ECCFG_SERVER", &*address), ("ECCFG_FINGERPRINT", &fingerprint)];
     let admin =

@@ -90,7 +90,7 @@ class _Eccfg:
         with ThreadPoolExecutor(max_workers=2) as pool:
             self.nodes = list(pool.map(lambda number: Node(bench.new_directory(), self.server, f"mta{number}"), range(count)))
         for node in self.nodes if reloads else []:
-            (node.conf.parent / "environment").write_text(f"ECCFG_RELOAD='touch {node.root / RELOADED}'\n")
+            (node.conf.parent / "environment").write_text(f"ECCFG_RELOAD='touch {node.root / RELOADED}'\nECCFG_PROBE=off\n")
         self.watchers = [bench.add(_Watcher([*node.program, "watch"], node.root)) for node in self.nodes]
         self.clients = bench.clients_of(self.server)
         self.clone = bench.new_directory()

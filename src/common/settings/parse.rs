@@ -111,6 +111,7 @@ impl Reader<'_> {
             metrics: self.per_subcluster(Default::default()).all,
             subclusters: BTreeSet::new(),
             time_zones: self.time_zones(),
+            format_2_options: self.format_2_options(),
             overrides: self.overrides(),
             rule_sources: self.rule_sources(content),
         };
@@ -336,6 +337,11 @@ impl Reader<'_> {
         options
             .filter_map(|option| Some((text(&option.value)?.to_owned(), option.value.span())))
             .collect()
+    }
+
+    fn format_2_options(&self) -> Vec<Span> {
+        let options = self.file.stanzas("probe").flat_map(|stanza| stanza.body.options("revert"));
+        options.map(|option| option.name.span).collect()
     }
 
     /// There is no default zone, because the servers' own may differ and UTC would often be a surprise.

@@ -51,6 +51,8 @@ pub struct Settings {
     pub subclusters: BTreeSet<String>,
     /// Each `time_zone` with its position. Only a server can tell whether the zone exists.
     pub time_zones: Vec<(String, Span)>,
+    /// The position of each option that needs cluster format 2. An older member would ignore the whole file.
+    pub format_2_options: Vec<Span>,
     /// The subcluster that each stanza is named after, with its position. Those of `approval` are in `rule_sources`.
     pub(crate) overrides: Vec<(String, Span)>,
     pub(crate) rule_sources: Vec<RuleSource>,
@@ -383,9 +385,14 @@ const RECIPIENTS: ListOf<String> = ListOf {
 };
 
 stanza! {
-    /// `probe ["SUBCLUSTER"] { ... }` has each node [test its mail server by SMTP](mail-checks.md#the-smtp-probe), and
-    /// revert a change that breaks a check. Without this stanza, a failing check is only reported.
+    /// `probe ["SUBCLUSTER"] { ... }` adjusts how each node [tests its mail server by SMTP](mail-checks.md#the-smtp-probe).
     "probe" => ProbeSettings {
+        /// Whether a node reverts a change that breaks a check. With `no`, it ignores the other options, and only
+        /// reports what fails at its listeners.
+        "revert" => reverts: bool = OneOf {
+            choices: &[("yes", true), ("no", false)],
+            default: true,
+        },
         /// Up to 16 of the node's own addresses to connect to. `ECCFG_PROBE` on a node adds to them. If both are empty,
         /// all of its listeners are used.
         "endpoints" => endpoints: Arc<[SocketAddr]> = ListOf {

@@ -22,18 +22,22 @@ use crate::{Context, Error, lock, run};
 pub enum HealthCheck {
     /// Also the result on a node without a mail server.
     Passed,
+    /// The mail server is down or does not serve mail. It may be restarting, and so has the `confirm` time.
     Failed(Box<NodeFailure>),
-    /// The mail server is healthy, but a check of the probe that passed before the release no longer does.
+    /// A check of the probe that passed before the release no longer does, and no restart explains that.
     ProbeFailed(Box<NodeFailure>),
 }
 
 impl HealthCheck {
     /// Runs the health check and then the probe.
     pub fn run(context: Context<'_>, state: &AgentState) -> Self {
-        match Self::without_probe(context) {
-            Self::Passed => Self::of_probe(context, state).unwrap_or(Self::Passed),
-            failed => failed,
-        }
+        Self::without_probe(context)
+            .and_then(|| Self::of_probe(context, state).unwrap_or(Self::Passed))
+    }
+
+    /// Runs the `next` check if this one has passed.
+    pub fn and_then(self, next: impl FnOnce() -> Self) -> Self {
+        if matches!(self, Self::Passed) { next() } else { self }
     }
 
     fn without_probe(context: Context<'_>) -> Self {
@@ -55,12 +59,11 @@ impl HealthCheck {
         }
         // An edit of `ECCFG_PROBE` must not wait for the next update.
         baseline.follow_rules(&own_rules(context, memory.assignment()).ok()??);
-        let failure = verify_again(context, &baseline).err()?;
-        // The ports of a mail server that is restarting are closed too, and that has the `confirm` time.
-        Some(match Self::without_probe(context) {
-            Self::Passed => Self::ProbeFailed(failure),
-            failed => failed,
-        })
+        match verify_again(context, &baseline) {
+            Self::Passed => None,
+            // The site's own probe command also fails while the mail server is down.
+            failed => Some(Self::without_probe(context).and_then(|| failed)),
+        }
     }
 
     /// Whether recording this result would leave `state` as it is.
@@ -89,7 +92,12 @@ pub fn check_health(context: Context<'_>) -> Option<Finding> {
     if !memory.is_check_due(health_age(context).unwrap_or(Duration::MAX), moment::since_boot()) {
         return None;
     }
-    let check = HealthCheck::without_probe(context);
+    // While the mail server is healthy, the probe has its own thread. A recovery has to pass both, because a mail
+    // server can respond to the health check while its ports are closed.
+    let check = match memory.health() {
+        NodeHealth::Healthy => HealthCheck::without_probe(context),
+        _ => HealthCheck::run(context, &state),
+    };
     (!check.changes_nothing(&state) || memory.is_reverting()).then_some(Finding { check, memory })
 }
 

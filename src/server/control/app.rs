@@ -160,10 +160,6 @@ impl ClusterFacts for App {
         })
     }
 
-    fn has_safe_defaults(&self) -> bool {
-        self.log.state().has_safe_defaults()
-    }
-
     fn settings_administrators(&self) -> Vec<String> {
         let state = self.log.state();
         let accounts = state.accounts.iter().filter(|_| state.has_safe_defaults());
@@ -173,6 +169,10 @@ impl ClusterFacts for App {
 
     fn rules_generation(&self) -> u64 {
         self.log.state().rules_generation()
+    }
+
+    fn has_safe_defaults(&self) -> bool {
+        self.log.state().has_safe_defaults()
     }
 
     fn registered_nodes(&self, subcluster: &str) -> Vec<String> {

@@ -97,10 +97,6 @@ fn healthy_node_passes_and_is_left_untouched() {
             protections.map(|protection| protection["name"].as_str().unwrap().to_owned()),
         )
     };
-    assert_eq!(protections_off(), ["waves", "gates", "probe", "restart"]);
-    let settings = "rollout { waves = ( \"50%\" ) gates = enforce }\nprobe { }\n";
-    server.git().clone_of("global").push_file("ecconfigd.conf", settings);
-    succeeds(node.run("pull"));
     assert_eq!(protections_off(), ["relay", "restart"], "the simulator accepts every recipient");
 
     // The command `faketime` fails if a killed process with the same ID has left its semaphore behind.

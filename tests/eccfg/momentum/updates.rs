@@ -255,9 +255,7 @@ fn counters_come_from_the_http_api_and_never_from_the_console() {
     push(&server, "Max_Retries = 4");
     let settings = "rollout { waves = ( \"100%\" ) bake = 30 gates = report }\n";
     server.git().clone_of("global").push_file("ecconfigd.conf", settings);
-    eventually("the node has no counters", || {
-        traffic()["error"] == "gates have no counters; run `eccfg doctor` on the node"
-    });
+    eventually("the node reports neither counters nor an error", || traffic().is_null());
     assert!(node.take("commands").iter().all(|command| command == RELOAD));
 }
 

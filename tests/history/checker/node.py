@@ -37,7 +37,7 @@ class Node:
     def spawn(self, *args, output=subprocess.PIPE):
         """Starts eccfg on this host."""
         environment = {"PATH": os.environ["PATH"], "ROOT": self.root, "CONF": self.file, "ECCFG_RELOAD": RELOAD,
-                       "ECCFG_HEALTH": "true"}
+                       "ECCFG_HEALTH": "true", "ECCFG_PROBE": "off"}
         eccfg = self.cluster.members[0].binaries / "eccfg"
         return subprocess.Popen([*hosts.at(f"n{self.number}"), eccfg, "--root", self.root, *args], env=environment,
                                 stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT, text=True)

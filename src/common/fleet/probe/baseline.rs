@@ -239,8 +239,8 @@ fn is_same_service(one: SocketAddr, other: SocketAddr) -> bool {
 mod tests {
     use super::ProbeCheck::{Accept, Auth, Greeting, Reject, Relay, StartTls};
     use super::*;
-    use crate::probe::parse_listeners;
     use crate::probe::tests::{round, rules};
+    use crate::probe::{Refusal, parse_listeners};
 
     fn baseline(options: &str, round: &ProbeRound) -> ProbeBaseline {
         let listeners = parse_listeners("0.0.0.0:25\n127.0.0.1:587").unwrap();
@@ -335,6 +335,7 @@ mod tests {
                     endpoint: ([127, 0, 0, 1], *port).into(),
                     check: Accept("a@b".into()),
                     outcome: CheckOutcome::Failed(reply.into()),
+                    refusal: Refusal::default(),
                 })
             });
             assert_eq!(covered, expected, "{ports:?}");

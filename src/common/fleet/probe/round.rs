@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::target::inbound_port;
-use super::{ProbeCheck, ProbeTarget, ServerCertificate};
+use super::{ProbeCheck, ProbeTarget, Refusal, RefusalTopic, ServerCertificate};
 
 /// The cause of a failure if no reply has arrived in time.
 pub const TIMED_OUT: &str = "timed out";
@@ -23,17 +23,23 @@ pub enum CheckOutcome {
 }
 
 impl ProbeCheck {
-    /// The outcome of a check with a recipient. `code` and `reply` are the response to RCPT if the session
+    /// The outcome of a check with a recipient. `code`, `reply` and `refusal` are the response to RCPT if the session
     /// `has_reached_rcpt`, and otherwise the rejection of MAIL.
-    pub fn outcome(&self, code: u16, reply: &str, has_reached_rcpt: bool) -> CheckOutcome {
+    pub fn outcome(
+        &self,
+        code: u16,
+        reply: &str,
+        refusal: Refusal,
+        has_reached_rcpt: bool,
+    ) -> CheckOutcome {
         let is_accepted = (200..300).contains(&code);
         match self {
             Self::Reject(_) | Self::Relay if is_accepted => CheckOutcome::Failed(reply.to_owned()),
             // Any other rule, such as one against unknown domains, may reject the probe although the relay is open.
-            Self::Relay if is_about_relaying(reply) => CheckOutcome::Passed,
+            Self::Relay if refusal.topic == RefusalTopic::Relaying => CheckOutcome::Passed,
             Self::Relay => CheckOutcome::NotTested(reply.to_owned()),
             // The sender or the EHLO name was rejected, not the recipient. Another client may still be able to relay.
-            Self::Reject(_) if !has_reached_rcpt || is_about_helo(reply) => {
+            Self::Reject(_) if !has_reached_rcpt || refusal.topic == RefusalTopic::Helo => {
                 CheckOutcome::NotTested(reply.to_owned())
             }
             // Any rejection of the recipient will do, even a temporary one.
@@ -42,17 +48,6 @@ impl ProbeCheck {
             _ => CheckOutcome::Failed(reply.to_owned()),
         }
     }
-}
-
-/// Postfix, Momentum, Exim and Sendmail all have this word in their reply.
-fn is_about_relaying(reply: &str) -> bool {
-    reply.to_ascii_lowercase().contains("relay")
-}
-
-/// Whether a rejection is for the name in EHLO. Postfix delays that until RCPT, and has no status code for it.
-pub fn is_about_helo(reply: &str) -> bool {
-    let mut words = reply.split([' ', '/', ':', ',']);
-    words.any(|word| word.eq_ignore_ascii_case("helo") || word.eq_ignore_ascii_case("ehlo"))
 }
 
 /// The result of one check. A check that was not reached has none. Displays as one line that names the endpoint.
@@ -64,6 +59,8 @@ pub struct CheckResult {
     pub check: ProbeCheck,
     /// How that has ended.
     pub outcome: CheckOutcome,
+    /// What the whole reply means. The outcome has only its first line.
+    pub refusal: Refusal,
 }
 
 impl CheckResult {
@@ -76,16 +73,21 @@ impl CheckResult {
     /// client would be refused: as relaying, by a final rule, with an error of the mail system (RFC 3463), or by silence.
     /// Greylisting and DNS rules concern only the probe's address. `None` on a submission port.
     pub fn for_outsiders(&self, to: &str) -> Option<Self> {
-        let reply = self.cause().unwrap_or_default().replace(to, "");
-        // Compares text: Postfix has the same status code for a final `reject` and for a blocklist.
-        let is_refused = is_about_relaying(&reply)
-            || reply.contains("Access denied")
-            || reply.contains(" 4.3.")
-            || self.has_timed_out();
+        let is_refused = self.refusal.is_general || self.has_timed_out();
         let outcome = if is_refused { self.outcome.clone() } else { CheckOutcome::Passed };
         let check = ProbeCheck::Outside(to.to_owned());
         let is_submission = matches!(self.endpoint.port(), 465 | 587);
-        (!is_submission).then_some(Self { endpoint: self.endpoint, check, outcome })
+        (!is_submission).then_some(Self { check, outcome, ..*self })
+    }
+
+    /// Whether a mail server that is stopping or starting could fail in this way: it does not greet, or it defers a
+    /// recipient or does not reply to it.
+    pub fn may_be_restart(&self) -> bool {
+        let is_about_service = matches!(
+            self.check,
+            ProbeCheck::Greeting | ProbeCheck::Accept(_) | ProbeCheck::Outside(_)
+        );
+        is_about_service && self.cause().is_some_and(|cause| !cause.starts_with('5'))
     }
 
     /// Whether no reply has arrived in time.
@@ -125,7 +127,7 @@ impl fmt::Display for CheckResult {
         let limit_words = ["too many", "too much", "limit", "throttl"];
         if cause.starts_with('4') && limit_words.iter().any(|word| lowercase.contains(word)) {
             f.write_str(" (is the probe exempt from rate limits?)")?;
-        } else if is_about_helo(cause) {
+        } else if self.refusal.topic == RefusalTopic::Helo {
             f.write_str(" (to use another name, set helo in the probe stanza)")?;
         }
         Ok(())
@@ -195,10 +197,19 @@ mod tests {
     use crate::probe::tests::{round, rules};
     use crate::probe::{parse_listeners, targets};
 
+    /// The result of `check` at `port`, with this reply to RCPT.
+    fn result(port: u16, check: ProbeCheck, reply: &str) -> CheckResult {
+        let code = reply[..3].parse().unwrap_or(0);
+        let refusal = Refusal::of(code, &reply[4..], "mta1");
+        let outcome = check.outcome(code, reply, refusal, true);
+        CheckResult { endpoint: ([127, 0, 0, 1], port).into(), check, outcome, refusal }
+    }
+
     #[test]
     fn temporary_error_is_neither_an_open_relay_nor_an_acceptance() {
         let passes = |check: ProbeCheck| {
-            [250, 251, 450, 554].map(|code| check.outcome(code, "text", true) == Passed)
+            [250, 251, 450, 554]
+                .map(|code| check.outcome(code, "text", Refusal::default(), true) == Passed)
         };
         assert_eq!(passes(Accept("a@b".into())), [true, true, false, false]);
         assert_eq!(passes(Reject("a@b".into())), [false, false, true, true]);
@@ -208,9 +219,15 @@ mod tests {
     fn relay_is_not_tested_if_the_sender_or_the_helo_name_is_rejected() {
         let relay = Reject("helo@example.net".into());
         let helo = "450 4.7.1 <mta1>: Helo command rejected: Host not found";
-        assert_eq!(relay.outcome(450, helo, true), NotTested(helo.into()));
-        assert_eq!(relay.outcome(550, "550 no", false), NotTested("550 no".into()));
-        assert_eq!(relay.outcome(554, "554 <helo@example.net>: Relay access denied", true), Passed);
+        assert_eq!(result(25, relay.clone(), helo).outcome, NotTested(helo.into()));
+        assert_eq!(
+            relay.outcome(550, "550 no", Refusal::default(), false),
+            NotTested("550 no".into())
+        );
+        assert_eq!(
+            result(25, relay, "554 <helo@example.net>: Relay access denied").outcome,
+            Passed
+        );
     }
 
     #[test]
@@ -225,12 +242,7 @@ mod tests {
         ] {
             let mut round = ProbeRound::default();
             for (target, reply) in targets.iter().zip(replies) {
-                let outcome = Relay.outcome(reply[..3].parse().unwrap(), reply, true);
-                round.results.push(CheckResult {
-                    endpoint: target.endpoint,
-                    check: Relay,
-                    outcome,
-                });
+                round.results.push(result(target.endpoint.port(), Relay, reply));
             }
             let fix = round.relay_fix(&targets);
             assert_eq!(fix.as_ref().and_then(|fix| fix.split(' ').next()), expected, "{replies:?}");
@@ -266,11 +278,7 @@ mod tests {
             (25, "450 4.2.0 <relay@b>: Recipient address rejected: Greylisted", false),
             (25, "450 4.7.25 Client host rejected: cannot find your hostname", false),
         ] {
-            let result = CheckResult {
-                endpoint: ([127, 0, 0, 1], port).into(),
-                check: ProbeCheck::Accept("relay@b".into()),
-                outcome: CheckOutcome::Failed(reply.into()),
-            };
+            let result = result(port, Accept("relay@b".into()), reply);
             let is_refused =
                 result.for_outsiders("relay@b").is_some_and(|outside| outside.has_failed());
             assert_eq!(is_refused, expected, "{port} {reply}");

@@ -14,6 +14,8 @@ pub enum ProbeVerdict {
     Repeat,
     /// The release has failed. Holds one line for each failing check.
     Failed(Vec<String>),
+    /// The same, but a mail server that is restarting would fail these checks too.
+    Unavailable(Vec<String>),
 }
 
 /// Counts each check's failures in a row.
@@ -52,7 +54,12 @@ impl ProbeStrikes {
         }
         if self.failing.iter().any(|check| check.strikes >= STRIKES) {
             let failures = round.results.iter().filter(|result| result.has_failed());
-            ProbeVerdict::Failed(failures.map(ToString::to_string).collect())
+            let lines = failures.clone().map(ToString::to_string).collect();
+            if failures.into_iter().all(CheckResult::may_be_restart) {
+                ProbeVerdict::Unavailable(lines)
+            } else {
+                ProbeVerdict::Failed(lines)
+            }
         } else if self.failing.is_empty() || self.rounds >= Self::MAX_ROUNDS {
             ProbeVerdict::Passed
         } else {
@@ -63,8 +70,9 @@ impl ProbeStrikes {
 
 #[cfg(test)]
 mod tests {
-    use super::ProbeVerdict::{Failed, Passed, Repeat};
+    use super::ProbeVerdict::{Failed, Passed, Repeat, Unavailable};
     use super::*;
+    use crate::probe::CheckOutcome;
     use crate::probe::ProbeCheck::{Accept, Greeting, Reject, StartTls};
     use crate::probe::tests::round;
 
@@ -75,6 +83,30 @@ mod tests {
             .map(|passes| strikes.observe(&round(&[(Greeting, passes)])));
         let failed = Failed(vec!["127.0.0.1:25: no SMTP service: 554 no".into()]);
         assert_eq!(verdicts, [Repeat, Repeat, Passed, Repeat, Repeat, failed]);
+    }
+
+    #[test]
+    fn only_what_a_restart_cannot_cause_fails_at_once() {
+        let accept = Accept("a@b".into());
+        let relay = Reject("a@b".into());
+        for (failures, may_be_restart) in [
+            (&[(Greeting, "connection refused")][..], true),
+            (&[(Greeting, "421 shutting down"), (accept.clone(), "451 no filter")], true),
+            (&[(accept, "550 unknown")], false),
+            (&[(StartTls, "not advertised")], false),
+            (&[(Greeting, "connection refused"), (relay, "250 ok")], false),
+        ] {
+            let mut failed = ProbeRound::default();
+            for (check, cause) in failures {
+                let mut result = round(&[(check.clone(), false)]).results.remove(0);
+                result.outcome = CheckOutcome::Failed((*cause).into());
+                failed.results.push(result);
+            }
+            let mut strikes = ProbeStrikes::default();
+            let [.., verdict] = [(); 3].map(|()| strikes.observe(&failed));
+            assert!(matches!(verdict, Failed(_) | Unavailable(_)), "{failures:?}");
+            assert_eq!(matches!(verdict, Unavailable(_)), may_be_restart, "{failures:?}");
+        }
     }
 
     #[test]

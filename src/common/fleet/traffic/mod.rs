@@ -38,8 +38,6 @@ const SAMPLE_INTERVAL: u32 = 10;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct TrafficDemand {
-    /// Whether rollouts have gates, which need a baseline.
-    pub has_gates: bool,
     /// See [`Assignment::traffic_interval`].
     pub interval: Option<u32>,
 }
@@ -47,9 +45,7 @@ pub struct TrafficDemand {
 impl TrafficDemand {
     /// The demand in an assignment.
     pub fn of(assignment: &Assignment) -> Self {
-        let has_gates = assignment.settings.as_ref().is_some_and(|settings| settings.has_gates);
-        let interval = assignment.traffic_interval.map(|seconds| seconds.max(1));
-        Self { has_gates: has_gates || interval.is_some(), interval }
+        Self { interval: assignment.traffic_interval.map(|seconds| seconds.max(1)) }
     }
 
     /// The time between the readings of `eccfg watch`.

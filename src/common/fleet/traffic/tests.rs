@@ -291,8 +291,7 @@ fn long_bake_keeps_its_baseline_and_every_message() {
 
 #[test]
 fn rollout_can_only_speed_up_the_readings() {
-    let seconds =
-        |interval| TrafficDemand { has_gates: true, interval }.sample_interval().as_secs();
+    let seconds = |interval| TrafficDemand { interval }.sample_interval().as_secs();
     assert_eq!([None, Some(2), Some(30)].map(seconds), [10, 2, 10]);
 }
 

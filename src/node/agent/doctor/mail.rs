@@ -1,5 +1,6 @@
 //! The checks of the traffic counters and the SMTP probe.
 
+use ecconfigd_api::ProbeRules;
 use ecconfigd_fleet::probe::rules_for;
 use ecconfigd_fleet::traffic::{CounterFormat, CounterReading};
 use ecconfigd_momentum::assumptions::{DoctorCheck, STATS_PATH, STATS_SCRIPT, SUMMARY_WARNING};
@@ -90,16 +91,15 @@ fn check_completeness(source: &CounterSource, reading: &CounterReading) -> Docto
     )
 }
 
-/// Runs the SMTP probe once, with the default rules if the settings have no `probe` stanza. Sets `relay_fix` if
-/// the probe cannot detect an open relay.
+/// Runs the SMTP probe once. Sets `relay_fix` if it cannot detect an open relay.
 pub fn check_probe(
     examination: &Examination<'_>,
     relay_fix: &mut Option<String>,
 ) -> Result<DoctorResult, Error> {
     let check = DoctorCheck::Probe;
-    let stanza = rules_for(&examination.settings, &examination.subcluster);
+    let stanza = rules_for(&examination.settings, &examination.subcluster, true);
     let own = NodeProbe::of(examination.context)?;
-    let Some(rules) = own.apply(&stanza.clone().unwrap_or_default()) else {
+    let Some(rules) = own.apply(&stanza.unwrap_or_default()) else {
         return Ok(DoctorResult::unknown(check, "turned off on this node"));
     };
     let in_files = || Some(smtp_listeners(examination.site.as_ref()?.configuration()));
@@ -114,7 +114,7 @@ pub fn check_probe(
         DoctorResult::unknown(check, "no SMTP listener is on an address of this node")
     } else if found.failures.is_empty() {
         DoctorResult::passed(check, format!("all checks pass at {endpoints}"))
-    } else if found.is_only_silent && stanza.is_none() && rules.endpoints.is_empty() {
+    } else if found.is_only_silent && rules == ProbeRules::default() {
         let summary = "a listener is silent, as it would be behind a proxy";
         DoctorResult::unknown(check, summary).with_details(found.failures)
     } else {

@@ -2,9 +2,8 @@
 
 use ecconfigd_accounts::SERVICE;
 use ecconfigd_base::layout::Layout;
-use ecconfigd_fleet::probe::rules_for;
 use ecconfigd_momentum::assumptions::{STATS_PATH, STATS_SCRIPT};
-use ecconfigd_settings::{GateMode, SETTINGS_FILE};
+use ecconfigd_settings::SETTINGS_FILE;
 use ecconfigd_validation::LoadSummary;
 use serde::Serialize;
 
@@ -14,12 +13,11 @@ use crate::mail_server::confirm::RESTART_VARIABLE;
 use crate::mail_server::confirm::restart_commands;
 use crate::mail_server::reload;
 use crate::mail_server::traffic::{self, CounterSource};
-use crate::probe::NodeProbe;
 
 /// A protection that this node does not have.
 #[derive(Clone, Debug, Serialize)]
 pub struct DisabledProtection {
-    /// One word, such as `waves`.
+    /// One word, such as `restart`.
     pub name: &'static str,
     /// What can happen without it.
     pub consequence: &'static str,
@@ -46,7 +44,6 @@ pub fn disabled(
 ) -> Vec<DisabledProtection> {
     let Examination { context, settings, subcluster, site, .. } = examination;
     let context = *context;
-    let rollout = settings.rollout.of(subcluster);
     let mut disabled = Vec::new();
     let mut add = |name, consequence, fix: String| {
         disabled.push(DisabledProtection { name, consequence, fix })
@@ -57,17 +54,6 @@ pub fn disabled(
             "the servers accept any commit",
             format!("remove `off` from `validation` in {SETTINGS_FILE}"),
         );
-    }
-    if rollout.waves.as_ref().is_some_and(|waves| waves.is_empty()) {
-        add(
-            "waves",
-            "every change reaches all nodes at once",
-            format!("set `waves` in {SETTINGS_FILE}"),
-        );
-    }
-    if rollout.gates.is_some_and(|mode| mode != GateMode::Enforce) {
-        let fix = format!("set `gates = enforce` along with `waves` in {SETTINGS_FILE}");
-        add("gates", "more deferred or rejected mail does not stop a rollout", fix);
     }
     if matches!(check_command(context), Ok(None)) {
         add(
@@ -93,12 +79,7 @@ pub fn disabled(
         }
         add("counters", "gates cannot see this node's mail", fix);
     }
-    let probe_consequence = "a change that closes a port or opens a relay is not reverted";
-    if rules_for(settings, subcluster).is_none() {
-        add("probe", probe_consequence, format!("add a `probe` stanza to {SETTINGS_FILE}"));
-    } else if NodeProbe::of(context).ok().is_none_or(|own| own == NodeProbe::Off) {
-        add("probe", probe_consequence, "unset ECCFG_PROBE".to_owned());
-    } else if let Some(fix) = relay_fix {
+    if let Some(fix) = relay_fix {
         add("relay", "a change that opens a relay may not be reverted", fix);
     }
     if restart_commands(context).is_ok_and(|commands| commands.is_empty()) {

@@ -26,6 +26,7 @@ use super::shell::{Cancellation, CommandFailure, ShellCommand, configured_comman
 use super::traffic::around_reload;
 use crate::assignment::is_trial_withdrawn;
 use crate::drift::record_installed_edits;
+use crate::monitor::HealthCheck;
 use crate::probe::{follow_installed_listeners, verify_all};
 use crate::report::report_failing_trial;
 use crate::{AgentEvent, Context, Error};
@@ -200,8 +201,8 @@ impl<'a> MailServer<'a> {
         self.check_health_within(HEALTH_TIMEOUT, |_| false)
     }
 
-    /// After a load, checks the health until [`Probation`] reaches a verdict. A failure of the SMTP probe ends the wait
-    /// at once. A restarted mail server is probed only when it is healthy.
+    /// After a load, checks the health and runs the SMTP probe until [`Probation`] reaches a verdict. An undo, an abort
+    /// or a failure of the probe ends the wait at once, but a mail server that is starting may keep its ports closed.
     pub fn verify(
         &self,
         method: LoadMethod,
@@ -212,40 +213,21 @@ impl<'a> MailServer<'a> {
         if let Some(baseline) = &mut baseline {
             follow_installed_listeners(self.context, baseline);
         }
-        let probe = || match &baseline {
-            Some(baseline) => verify_all(self.context, baseline),
-            None => Ok(()),
-        };
-
-        if method == LoadMethod::Restart {
-            // Its ports may be closed while it starts, which would fail the probe.
-            self.wait_for_health(time_limit, || Ok(()))?;
-            return probe();
-        }
-        probe()?;
-        let has_waited = self.wait_for_health(time_limit, probe)?;
-        if has_waited { probe() } else { Ok(()) }
-    }
-
-    /// Checks the health until [`Probation`] reaches a verdict, and runs `probe` between the checks. Returns whether it
-    /// had to wait.
-    fn wait_for_health(
-        &self,
-        time_limit: Duration,
-        probe: impl Fn() -> Result<(), Box<NodeFailure>>,
-    ) -> Result<bool, Box<NodeFailure>> {
         let mut probation = Probation::new(time_limit);
         let start = Instant::now();
         let mut has_waited = false;
         loop {
             let remaining = time_limit.saturating_sub(start.elapsed());
-            let signal = match self.check_health_within(remaining, is_trial_withdrawn) {
-                Ok(()) => MailServerSignal::Healthy,
-                Err(failure) if is_trial_withdrawn(self.context) => return Err(failure),
-                Err(failure) => MailServerSignal::Unhealthy(failure),
+            let signal = match self.check_trial(method, remaining, baseline.as_ref(), has_waited) {
+                HealthCheck::Passed => MailServerSignal::Healthy,
+                HealthCheck::ProbeFailed(failure) => return Err(failure),
+                HealthCheck::Failed(failure) if is_trial_withdrawn(self.context) => {
+                    return Err(failure);
+                }
+                HealthCheck::Failed(failure) => MailServerSignal::Unhealthy(failure),
             };
             match probation.observe(signal, start.elapsed()) {
-                ProbationVerdict::Keep => return Ok(has_waited),
+                ProbationVerdict::Keep => return Ok(()),
                 ProbationVerdict::Revert { reason } => return Err(reason),
                 ProbationVerdict::Wait { pause } => {
                     if !has_waited {
@@ -256,9 +238,35 @@ impl<'a> MailServer<'a> {
                     }
                     has_waited = true;
                     sleep(pause);
-                    probe()?;
                 }
             }
+        }
+    }
+
+    /// Runs the health check, for up to `time_limit`, and the probe. After a reload, the probe comes first, so that a
+    /// slow health check does not keep a relay open.
+    fn check_trial(
+        &self,
+        method: LoadMethod,
+        time_limit: Duration,
+        baseline: Option<&ProbeBaseline>,
+        has_waited: bool,
+    ) -> HealthCheck {
+        let health = || match self.check_health_within(time_limit, is_trial_withdrawn) {
+            Ok(()) => HealthCheck::Passed,
+            Err(failure) => HealthCheck::Failed(failure),
+        };
+        let probe =
+            || baseline.map_or(HealthCheck::Passed, |baseline| verify_all(self.context, baseline));
+        if method == LoadMethod::Restart {
+            return health().and_then(probe);
+        }
+        match probe() {
+            failed @ HealthCheck::ProbeFailed(_) => failed,
+            _ if has_waited => health().and_then(probe),
+            HealthCheck::Passed => health(),
+            // A mail server that has been healthy since the reload is not starting.
+            HealthCheck::Failed(failure) => health().and_then(|| HealthCheck::ProbeFailed(failure)),
         }
     }
 

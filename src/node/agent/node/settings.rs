@@ -46,7 +46,7 @@ pub fn node_settings(working_copy: &WorkingCopy) -> AssignedSettings {
     AssignedSettings {
         confirm: nodes.confirm,
         restore_after: nodes.restore_delay(),
-        probe: probe::rules_for(&settings, subcluster).map(Box::new),
+        probe: probe::rules_for(&settings, subcluster, false).map(Box::new),
         // Servers that send no settings have no gates.
         has_gates: false,
     }

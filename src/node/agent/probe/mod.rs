@@ -7,7 +7,7 @@
 //! | `smtp` | the client |
 //! | `certificate` | reads the mail server's certificate |
 //! | `command` | runs the site's own probe command |
-//! | `status` | finds the failing checks for the node's report, with or without a `probe` stanza |
+//! | `status` | finds the failing checks for the node's report, also if the probe may not revert |
 //!
 //! A *round* runs each check once. The *baseline* lists the checks that passed before a change, and only those can
 //! fail the new release.
@@ -35,32 +35,34 @@ use self::endpoints::committed_listeners;
 pub use self::endpoints::{NodeProbe, installed_listeners};
 pub use self::smtp::is_own_address;
 use crate::mail_server::traffic::MailCounters;
+use crate::monitor::HealthCheck;
 use crate::redaction::redactor;
 use crate::{Context, Error};
 
 /// The pause before a single round with failures is repeated.
 const RETRY: Duration = Duration::from_millis(300);
 
-/// The `probe` stanza of `assignment` with this node's own settings. `None` if there is none, or it is turned off.
+/// The rules of `assignment` with this node's own settings. `None` if the probe may not revert.
 pub fn own_rules(
     context: Context<'_>,
     assignment: &Assignment,
 ) -> Result<Option<ProbeRules>, Error> {
-    let Some(rules) = stanza(assignment) else { return Ok(None) };
+    let Some(rules) = assigned_rules(assignment) else { return Ok(None) };
     Ok(NodeProbe::of(context)?.apply(rules))
 }
 
-fn stanza(assignment: &Assignment) -> Option<&ProbeRules> {
+/// `None` if the probe only reports.
+pub fn assigned_rules(assignment: &Assignment) -> Option<&ProbeRules> {
     assignment.settings.as_ref()?.probe.as_deref()
 }
 
-/// Probes the mail server before it changes from the release `before` to `after`. With `may_hide`, that may
-/// restrict a public port to loopback addresses.
+/// Probes the mail server before it changes from the release `before`, unless that has only the samples, to `after`.
+/// With `may_hide`, that may restrict a public port to loopback addresses.
 pub fn take_baseline(
     context: Context<'_>,
     working_copy: &WorkingCopy,
     rules: &ProbeRules,
-    before: ReleaseId,
+    before: Option<ReleaseId>,
     after: ReleaseId,
     may_hide: bool,
 ) -> Result<ProbeBaseline, Error> {
@@ -68,13 +70,18 @@ pub fn take_baseline(
         // A command knows only the installed configuration, so `follow_installed_listeners` runs it again after the reload.
         Some(listeners) => (listeners, Vec::new()),
         None => (
-            committed_listeners(context, working_copy, before)?,
+            match before {
+                Some(before) => committed_listeners(context, working_copy, before)?,
+                None => Vec::new(),
+            },
             committed_listeners(context, working_copy, after)?,
         ),
     };
     // The listeners may have been in local edits or in a file outside the repository.
     let running = if old_listeners.is_empty() { &new_listeners } else { &old_listeners };
-    let targets = targets(rules, running);
+    let mut targets = targets(rules, running);
+    // A floating address that is on another node is worth a warning only if the site has named it.
+    targets.retain(|target| !rules.endpoints.is_empty() || smtp::is_local(target));
     let round = run_with_retry(context, &targets, MAX_REPLY_TIMEOUT);
     let mut baseline = ProbeBaseline::new(rules, targets, &round);
     if !may_hide {
@@ -140,33 +147,28 @@ fn run_round(context: Context<'_>, targets: &[ProbeTarget], timeout: Duration) -
 }
 
 /// Runs all of the baseline's checks on a release that has just been loaded.
-///
-/// # Errors
-/// The failing checks, once one has failed too often.
-pub fn verify_all(context: Context<'_>, baseline: &ProbeBaseline) -> Result<(), Box<NodeFailure>> {
+pub fn verify_all(context: Context<'_>, baseline: &ProbeBaseline) -> HealthCheck {
     if let Some(port) = baseline.hidden_port {
         let mut failure =
             probe_failure(vec![format!("port {port} is now open only on loopback addresses")]);
-        failure
-            .notes
-            .push("if that is intended, comment out the probe stanza for this rollout".to_owned());
+        failure.notes.push("if that is intended, run `eccfg rollout retry --accept`".to_owned());
         failure.notes.push(
             "for the first release of a new node, `eccfg pull --retry` confirms it".to_owned(),
         );
-        return Err(failure);
+        return HealthCheck::ProbeFailed(failure);
     }
-    verify_sessions(context, baseline)?;
-    match ProbeCommand::of(context) {
-        Some(command) if baseline.has_command => command.verify(),
-        _ => Ok(()),
-    }
+    let command = ProbeCommand::of(context).filter(|_| baseline.has_command);
+    verify_sessions(context, baseline).and_then(|| match command.map(|command| command.verify()) {
+        // A restart may have begun since the sessions.
+        Some(Err(failure)) => {
+            verify_sessions(context, baseline).and_then(|| HealthCheck::ProbeFailed(failure))
+        }
+        _ => HealthCheck::Passed,
+    })
 }
 
 /// Like [`verify_all`] for the frequent rounds of the bake time, which run the site's command only when it is due.
-pub fn verify_again(
-    context: Context<'_>,
-    baseline: &ProbeBaseline,
-) -> Result<(), Box<NodeFailure>> {
+pub fn verify_again(context: Context<'_>, baseline: &ProbeBaseline) -> HealthCheck {
     if ProbeCommand::of(context).is_some_and(|command| command.is_due()) {
         verify_all(context, baseline)
     } else {
@@ -175,7 +177,7 @@ pub fn verify_again(
 }
 
 /// Runs the SMTP checks of the baseline, and repeats them until all pass or one has failed too often.
-fn verify_sessions(context: Context<'_>, baseline: &ProbeBaseline) -> Result<(), Box<NodeFailure>> {
+fn verify_sessions(context: Context<'_>, baseline: &ProbeBaseline) -> HealthCheck {
     let mut strikes = ProbeStrikes::default();
     loop {
         let start = Instant::now();
@@ -186,9 +188,10 @@ fn verify_sessions(context: Context<'_>, baseline: &ProbeBaseline) -> Result<(),
         let mut round = run_round(context, &targets, baseline.reply_timeout);
         round.results.retain(|result| baseline.covers(result));
         match strikes.observe(&round) {
-            ProbeVerdict::Passed => return Ok(()),
+            ProbeVerdict::Passed => return HealthCheck::Passed,
             ProbeVerdict::Repeat => sleep(ROUND_INTERVAL.saturating_sub(start.elapsed())),
-            ProbeVerdict::Failed(output) => return Err(probe_failure(output)),
+            ProbeVerdict::Failed(output) => return HealthCheck::ProbeFailed(probe_failure(output)),
+            ProbeVerdict::Unavailable(output) => return HealthCheck::Failed(probe_failure(output)),
         }
     }
 }
@@ -225,7 +228,7 @@ pub fn survey(context: Context<'_>, rules: &ProbeRules, listeners: &[SmtpListene
 
 #[cfg(test)]
 mod tests {
-    use ecconfigd_fleet::probe::{CheckOutcome, ProbeCheck};
+    use ecconfigd_fleet::probe::{CheckOutcome, ProbeCheck, Refusal};
 
     use super::*;
 
@@ -233,11 +236,16 @@ mod tests {
     fn address_that_has_left_the_node_does_not_fail_the_release() {
         let endpoint = ([203, 0, 113, 9], 25).into();
         let rules = ProbeRules { endpoints: vec![endpoint], ..ProbeRules::default() };
-        let greeted =
-            CheckResult { endpoint, check: ProbeCheck::Greeting, outcome: CheckOutcome::Passed };
+        let greeted = CheckResult {
+            endpoint,
+            check: ProbeCheck::Greeting,
+            outcome: CheckOutcome::Passed,
+            refusal: Refusal::default(),
+        };
         let round = ProbeRound { results: vec![greeted], ..ProbeRound::default() };
         let baseline = ProbeBaseline::new(&rules, targets(&rules, &[]), &round);
         assert_eq!(baseline.targets.len(), 1);
-        assert_eq!(verify_sessions(crate::context::tests::context(), &baseline), Ok(()));
+        let check = verify_sessions(crate::context::tests::context(), &baseline);
+        assert!(matches!(check, HealthCheck::Passed));
     }
 }

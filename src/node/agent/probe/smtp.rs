@@ -12,8 +12,8 @@ use ecconfigd_base::message::shorten;
 use ecconfigd_base::time::unix_now;
 use ecconfigd_client::Redactor;
 use ecconfigd_fleet::probe::{
-    CheckOutcome, CheckResult, MAX_REPLY_TIMEOUT, ProbeCheck, ProbeRound, ProbeTarget, TIMED_OUT,
-    is_about_helo,
+    CheckOutcome, CheckResult, MAX_REPLY_TIMEOUT, ProbeCheck, ProbeRound, ProbeTarget, Refusal,
+    RefusalTopic, TIMED_OUT,
 };
 use ecconfigd_settings::{is_helo_name, is_probe_address};
 use nix::errno::Errno;
@@ -31,7 +31,7 @@ const MAX_QUOTED: usize = 120;
 /// Maximum duration of a connection, however promptly each reply arrives.
 const MAX_SESSION: Duration = Duration::from_secs(40);
 const NOT_ADVERTISED: &str = "not advertised";
-/// A reserved domain that exists in the DNS. Replies quote the address, so it must not contain the word "relay".
+/// A reserved domain that exists in the DNS.
 const OUTSIDE_RECIPIENT: &str = "eccfg-probe@example.net";
 /// Stands in if the mail server refuses that domain for its null MX record, or cannot look it up. Not every mail server
 /// supports an address literal, but none needs the DNS for it.
@@ -137,7 +137,7 @@ fn run_session(target: &ProbeTarget, timeout: Duration, redactor: &Redactor) -> 
     if is_helo_name(&name) {
         let round = run_as(name);
         let is_name_rejected =
-            round.results.iter().filter_map(CheckResult::cause).any(is_about_helo);
+            round.results.iter().any(|result| result.refusal.topic == RefusalTopic::Helo);
         // A name that the site has configured is never replaced.
         if target.helo.is_some() || !is_name_rejected {
             return round;
@@ -169,9 +169,11 @@ impl<'a> Session<'a> {
         let client = match self.open() {
             Ok(client) => client,
             Err(error) => {
-                let cause = describe(&error);
-                self.round.rejections += u64::from(is_about_helo(&cause));
-                self.note(ProbeCheck::Greeting, CheckOutcome::Failed(cause));
+                let reply = error.get_ref().and_then(|cause| cause.downcast_ref::<Reply>());
+                let refusal = reply.map(|reply| reply.refusal).unwrap_or_default();
+                self.round.rejections += u64::from(refusal.topic == RefusalTopic::Helo);
+                let outcome = CheckOutcome::Failed(describe(&error));
+                self.note_reply(ProbeCheck::Greeting, outcome, refusal);
                 return self.round;
             }
         };
@@ -189,7 +191,12 @@ impl<'a> Session<'a> {
     }
 
     fn note(&mut self, check: ProbeCheck, outcome: CheckOutcome) {
-        self.round.results.push(CheckResult { endpoint: self.target.endpoint, check, outcome });
+        self.note_reply(check, outcome, Refusal::default());
+    }
+
+    fn note_reply(&mut self, check: ProbeCheck, outcome: CheckOutcome, refusal: Refusal) {
+        let endpoint = self.target.endpoint;
+        self.round.results.push(CheckResult { endpoint, check, outcome, refusal });
     }
 
     /// Records that an extension is not advertised, if the target requires it.
@@ -205,7 +212,7 @@ impl<'a> Session<'a> {
         let has_plain_auth = client.offers("AUTH");
         if client.tls.is_some() || !client.offers("STARTTLS") {
             self.fail_if_required(ProbeCheck::StartTls);
-        } else if let Err(error) = client.start_tls(self.target.endpoint.ip(), &self.helo) {
+        } else if let Err(error) = client.start_tls(self.target.endpoint.ip()) {
             self.note_failed_starttls(&error);
             // The recipients are separate checks, and a failed handshake leaves the connection unusable.
             client.hang_up();
@@ -267,7 +274,7 @@ impl<'a> Session<'a> {
             let is_sender_accepted = matches!(sender_reply, Ok(Reply { code: 200..300, .. }));
             let reply = if is_sender_accepted {
                 &client.send_address("RCPT TO", Some(to)).and_then(|reply| {
-                    if *check == ProbeCheck::Relay && reply.is_about_domain() {
+                    if *check == ProbeCheck::Relay && reply.refusal.topic == RefusalTopic::Domain {
                         return client.send_address("RCPT TO", Some(OUTSIDE_LITERAL));
                     }
                     Ok(reply)
@@ -277,8 +284,9 @@ impl<'a> Session<'a> {
             };
             match reply {
                 Ok(reply) => {
-                    let outcome = check.outcome(reply.code, &reply.line, is_sender_accepted);
-                    self.note(check.clone(), outcome);
+                    let outcome =
+                        check.outcome(reply.code, &reply.line, reply.refusal, is_sender_accepted);
+                    self.note_reply(check.clone(), outcome, reply.refusal);
                 }
                 // Silence does not tell whether the mail server would relay.
                 Err(_) if check.expects_rejection() => {}
@@ -308,10 +316,13 @@ fn quotable(text: &[u8]) -> String {
     shorten(&text.trim_ascii().iter().map(plain).collect::<String>(), MAX_QUOTED)
 }
 
+#[derive(Debug, thiserror::Error)]
+#[error("{line}")]
 struct Reply {
     code: u16,
-    /// The last line, safe to print.
+    /// The first line with that code, safe to print. Further lines are usually a footer.
     line: String,
+    refusal: Refusal,
     /// The first word of each line but the first, in upper case. After EHLO, these are the extensions.
     keywords: Vec<Vec<u8>>,
 }
@@ -320,19 +331,14 @@ impl Reply {
     fn require_success(self) -> io::Result<Self> {
         match self.code {
             200..300 => Ok(self),
-            _ => Err(io::Error::other(self.line)),
+            _ => Err(io::Error::other(self)),
         }
     }
 
-    /// Whether the status is that of an unknown domain (RFC 3463) or of a null MX record (RFC 7505).
-    fn is_about_domain(&self) -> bool {
-        matches!(self.line.split(' ').nth(1), Some("4.1.2" | "5.1.2" | "4.1.10" | "5.1.10"))
-    }
-
     /// Reads single bytes, so that nothing that follows the reply to STARTTLS is taken for encrypted data.
-    fn read(stream: &mut dyn Read, redactor: &Redactor) -> io::Result<Self> {
+    fn read(stream: &mut dyn Read, helo: &str, redactor: &Redactor) -> io::Result<Self> {
+        let mut lines = Vec::new();
         let mut line = Vec::new();
-        let mut keywords = Vec::new();
         let mut byte = [0];
         for _ in 0..MAX_REPLY {
             stream.read_exact(&mut byte)?;
@@ -342,23 +348,42 @@ impl Reply {
             }
             // Three digits, a hyphen if more lines follow or else a space, and the text (RFC 5321, section 4.2).
             let code = line.get(..3).and_then(|code| str::from_utf8(code).ok()?.parse().ok());
-            let quoted = quotable(&redactor.redact(&line));
-            let mut words = line.get(4..).unwrap_or_default().split(|byte| b" =\r".contains(byte));
-            keywords.extend(words.next().map(<[u8]>::to_ascii_uppercase));
             match (code, line.get(3)) {
-                (Some(200..600), Some(b'-')) => line.clear(),
-                (Some(code @ 200..600), None | Some(b' ' | b'\r')) => {
-                    return Ok(Self { code, line: quoted, keywords: keywords.split_off(1) });
+                (Some(200..600), Some(b'-')) => {
+                    line[3] = b' ';
+                    lines.push(std::mem::take(&mut line));
                 }
-                _ => return Err(io::Error::other(format!("invalid reply: {quoted}"))),
+                (Some(code @ 200..600), None | Some(b' ' | b'\r')) => {
+                    // The greeting of postscreen begins with another code.
+                    lines.retain(|earlier: &Vec<u8>| earlier[..3] == line[..3]);
+                    lines.push(line);
+                    return Ok(Self::of_lines(code, &lines, helo, redactor));
+                }
+                _ => {
+                    let quoted = quotable(&redactor.redact(&line));
+                    return Err(io::Error::other(format!("invalid reply: {quoted}")));
+                }
             }
         }
         Err(io::Error::other("the reply is too long"))
+    }
+
+    fn of_lines(code: u16, lines: &[Vec<u8>], helo: &str, redactor: &Redactor) -> Self {
+        let texts = Vec::from_iter(lines.iter().map(|line| line.get(4..).unwrap_or_default()));
+        let keywords =
+            texts[1..].iter().filter_map(|text| text.split(|byte| b" =\r".contains(byte)).next());
+        Self {
+            code,
+            line: quotable(&redactor.redact(&lines[0])),
+            refusal: Refusal::of(code, &String::from_utf8_lossy(&texts.join(&b'\n')), helo),
+            keywords: keywords.map(<[u8]>::to_ascii_uppercase).collect(),
+        }
     }
 }
 
 struct Client<'a> {
     redactor: &'a Redactor,
+    helo: String,
     socket: TimedSocket,
     tls: Option<ClientConnection>,
     /// From the last reply to EHLO.
@@ -392,6 +417,7 @@ impl<'a> Client<'a> {
         }
         let mut client = Self {
             redactor,
+            helo: helo.to_owned(),
             socket: TimedSocket { stream, deadline: now },
             tls,
             extensions: Vec::new(),
@@ -403,12 +429,12 @@ impl<'a> Client<'a> {
 
         // The greeting is a reply without a request.
         client.exchange("", greeting_timeout)?.require_success()?;
-        client.send_ehlo(helo)?;
+        client.send_ehlo()?;
         Ok(client)
     }
 
-    fn send_ehlo(&mut self, helo: &str) -> io::Result<()> {
-        self.extensions = self.command(&format!("EHLO {helo}"))?.require_success()?.keywords;
+    fn send_ehlo(&mut self) -> io::Result<()> {
+        self.extensions = self.command(&format!("EHLO {}", self.helo))?.require_success()?.keywords;
         Ok(())
     }
 
@@ -416,10 +442,10 @@ impl<'a> Client<'a> {
         self.extensions.iter().any(|offered| offered == extension.as_bytes())
     }
 
-    fn start_tls(&mut self, address: IpAddr, helo: &str) -> io::Result<()> {
+    fn start_tls(&mut self, address: IpAddr) -> io::Result<()> {
         self.command("STARTTLS")?.require_success()?;
         self.tls = Some(tls_connection(address)?);
-        self.send_ehlo(helo)
+        self.send_ehlo()
     }
 
     /// Sends `MAIL FROM` or `RCPT TO`, with `<>` for `None`. The address is checked again here, because it comes
@@ -443,17 +469,20 @@ impl<'a> Client<'a> {
         fn ask(
             stream: &mut (impl Read + Write),
             request: &str,
+            helo: &str,
             redactor: &Redactor,
         ) -> io::Result<Reply> {
             stream.write_all(request.as_bytes())?;
             stream.flush()?;
-            Reply::read(stream, redactor)
+            Reply::read(stream, helo, redactor)
         }
         let start = Instant::now();
         self.socket.deadline = self.end.min(start + timeout);
         let reply = match &mut self.tls {
-            Some(tls) => ask(&mut Stream::new(tls, &mut self.socket), request, self.redactor),
-            None => ask(&mut self.socket, request, self.redactor),
+            Some(tls) => {
+                ask(&mut Stream::new(tls, &mut self.socket), request, &self.helo, self.redactor)
+            }
+            None => ask(&mut self.socket, request, &self.helo, self.redactor),
         };
         match reply {
             Ok(_) => self.slowest_reply = self.slowest_reply.max(start.elapsed()),
@@ -661,6 +690,18 @@ mod tests {
         assert_eq!(heard[1], format!("EHLO {}", gethostname().unwrap().display()));
         assert_eq!(heard[8], "EHLO [127.0.0.1]");
         assert!(failures[0].ends_with("must be rejected: 250 open"), "{failures:?}");
+    }
+
+    #[test]
+    fn reason_before_a_footer_is_read_and_quoted() {
+        let refusal = "504-5.5.2 <relay1>: Helo command rejected\r\n504 5.5.2 Ask the relay team.";
+        let refusing = ["220", "250", "250", "250", refusal, "250", "221"];
+        let (failures, _) = probe(&rules(), &[&refusing]);
+        let expected = "not tested: 504 5.5.2 <relay1>: Helo command rejected (to use another";
+        assert!(failures[0].contains(expected), "{failures:?}");
+
+        let (failures, _) = probe(&rules(), &[&["220-wait\r\n521 blocked"]]);
+        assert_eq!(failures, ["no SMTP service: 521 blocked"]);
     }
 
     #[test]

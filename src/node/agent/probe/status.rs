@@ -14,7 +14,7 @@ use ecconfigd_worktree::WorkingCopy;
 use serde::{Deserialize, Serialize};
 
 use super::smtp::is_local;
-use super::{NodeProbe, ProbeCommand, listeners, run_with_retry, stanza};
+use super::{NodeProbe, ProbeCommand, assigned_rules, listeners, run_with_retry};
 use crate::mail_server::reload;
 use crate::report::{is_node_working_copy, report_status};
 use crate::state::AgentState;
@@ -57,7 +57,7 @@ impl ProbeStatus {
         let is_recent = (0..REPEAT_SECONDS).contains(&now.saturating_sub(self.time));
         let needs_repeating = self.failures.is_some() || release != assignment.stable.id();
         self.release == release
-            && self.rules.as_ref() == stanza(assignment)
+            && self.rules.as_ref() == assigned_rules(assignment)
             && (is_recent || !needs_repeating)
     }
 }
@@ -94,7 +94,7 @@ fn examine(
     listeners: &[SmtpListener],
     status: &mut ProbeStatus,
 ) {
-    let is_requested = status.rules.is_some() || !rules.endpoints.is_empty();
+    let is_requested = *rules != ProbeRules::default();
     let mut targets = targets(rules, listeners);
     let mut problems = Vec::new();
     if is_requested && targets.is_empty() {
@@ -141,10 +141,11 @@ fn try_refresh(context: Context<'_>) -> Result<(), Error> {
     }
 
     let reported = previous.as_ref().and_then(|status| status.failures.clone());
-    let stanza = stanza(memory.assignment()).cloned();
+    let assigned = assigned_rules(memory.assignment()).cloned();
+    let stanza = assigned.clone().unwrap_or_default();
     let own = NodeProbe::of(context)?;
-    let rules = own.apply(&stanza.clone().unwrap_or_default()).filter(|_| reloads);
-    let overrides_stanza = own == NodeProbe::Off && stanza.is_some();
+    let rules = own.apply(&stanza).filter(|_| reloads);
+    let overrides_stanza = own == NodeProbe::Off && stanza != ProbeRules::default();
     // Without a probe, there may still be a warning to add or an old failure to clear.
     if rules.is_none() && !overrides_stanza && reported.is_none() {
         return Ok(());
@@ -156,7 +157,7 @@ fn try_refresh(context: Context<'_>) -> Result<(), Error> {
 
     let mut status = ProbeStatus {
         release,
-        rules: stanza,
+        rules: assigned,
         time: unix_now(),
         failures: overrides_stanza.then(|| TURNED_OFF.to_owned()),
         passed: None,

@@ -35,6 +35,7 @@ use crate::mail_server::confirm::MailServer;
 use crate::mail_server::{loaded, reload};
 use crate::monitor::HealthCheck;
 use crate::node::moment;
+use crate::probe::assigned_rules;
 use crate::report::{record_failure, report_status, send_report};
 use crate::state::AgentState;
 use crate::update::{Update, UpdateResult};
@@ -187,6 +188,10 @@ impl Run<'_> {
             stable: self.files_of(assignment.stable).ok(),
         };
         self.memory.receive(&subcluster, assignment.clone(), files);
+        // What a person has accepted must not fail the comparison in a later rollout of the same files.
+        if assigned_rules(assignment).is_none() {
+            self.state.probe_guard = None;
+        }
         if !self.events.has_acted && mode.retries_rejected {
             self.memory.retry_here();
         }

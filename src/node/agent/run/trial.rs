@@ -9,7 +9,7 @@ use ecconfigd_worktree::edit_ids;
 
 use super::Run;
 use super::live::ScannedDirectory;
-use crate::assignment::checked_out;
+use crate::assignment::{checked_out, commits_of};
 use crate::mail_server::confirm::{LoadMethod, MailServer};
 use crate::mail_server::reload;
 use crate::node::moment;
@@ -192,7 +192,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// The checks of the SMTP probe that `tree` has to keep passing. `None` without a `probe` stanza.
+    /// The checks of the SMTP probe that `tree` has to keep passing. `None` if the probe may not revert it.
     fn probe_baseline(&self, tree: NodeTree) -> Result<Option<ProbeBaseline>, Error> {
         let context = self.update.context;
         let Some(rules) = own_rules(context, self.memory.assignment())? else { return Ok(None) };
@@ -200,16 +200,20 @@ impl Run<'_> {
         let is_leaving = self.memory.is_withdrawn(current);
         // A stopped candidate must not set the standard for the stable release.
         let is_return = is_leaving && tree.release == self.memory.assignment().stable;
-        if is_return || self.memory.health() != NodeHealth::Healthy {
+        if is_return {
             return Ok(None);
         }
-        // A mail server that was started with the tree already runs it, so only earlier results say what worked.
-        if current.files == tree.files
-            && self.memory.loaded().is_none()
+        // A mail server that is down, or runs files that have not passed, cannot show what has worked.
+        let is_healthy = self.memory.health() == NodeHealth::Healthy;
+        if !is_leaving
+            && (!is_healthy || self.memory.loaded().is_none())
             && let Some(earlier) =
                 status::earlier_baseline(context, self.working_copy, &rules, tree.release.id())
         {
             return Ok(Some(earlier));
+        }
+        if !is_healthy {
+            return Ok(None);
         }
 
         // An undo may close any port. On a new node, only a person knows whether the ports of a distribution's default
@@ -218,6 +222,9 @@ impl Run<'_> {
             || self.working_copy.own_checkout().is_placeholder(current.release.own.commit.into());
         let may_hide = is_leaving || (is_new_node && self.update.mode.retries_rejected);
         let before = current.release.id();
+        let has_samples =
+            self.working_copy.is_untouched_templates(&commits_of(self.working_copy, before))?;
+        let before = Some(before).filter(|_| !has_samples);
         let mut baseline =
             take_baseline(context, self.working_copy, &rules, before, tree.release.id(), may_hide)?;
         // The site may trust the node's network, although a distribution's default or the undone change does not.

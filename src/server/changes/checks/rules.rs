@@ -78,6 +78,13 @@ pub(super) fn problems_in(
             );
         }
     }
+    for span in changed.format_2_options.iter().filter(|_| !cluster.has_safe_defaults()) {
+        let error =
+            Diagnostic::error(*span, Code::InvalidSetting, "this option needs cluster format 2");
+        found.push(error.with_help(
+            "to see which members need an upgrade, run `ecconfigd members` on a server",
+        ));
+    }
     found.into_iter().map(in_settings).collect()
 }
 
@@ -132,7 +139,7 @@ mod tests {
         }
 
         fn has_safe_defaults(&self) -> bool {
-            true
+            false
         }
 
         fn settings_administrators(&self) -> Vec<String> {
@@ -141,6 +148,22 @@ mod tests {
 
         fn has_administrator(&self, account: &str) -> bool {
             account == "admin"
+        }
+    }
+
+    #[test]
+    fn new_option_is_rejected_until_the_format_is_raised() {
+        for (text, expected) in [
+            ("probe { revert = no }", &[Severity::Error][..]),
+            (r#"probe "west" { revert = yes }"#, &[Severity::Error]),
+            ("probe { starttls = yes }", &[]),
+        ] {
+            let changed = Settings::parse(text.as_bytes()).unwrap();
+            let found = problems_in(&OneAdministrator, &Settings::default(), &changed);
+            assert_eq!(
+                Vec::from_iter(found.iter().map(|found| found.diagnostic.severity)),
+                expected
+            );
         }
     }
 

@@ -76,7 +76,8 @@ impl SubclusterRollout {
             settings: AssignedSettings {
                 has_gates: has_gates(settings.rollout.of(subcluster), has_safe_defaults(app)),
                 confirm: nodes.confirm,
-                probe: probe::rules_for(settings, subcluster).map(Box::new),
+                probe: probe::rules_for(settings, subcluster, app.log.state().has_safe_defaults())
+                    .map(Box::new),
                 restore_after: nodes.restore_delay(),
             },
         })
