@@ -122,6 +122,38 @@ fn finishes_a_running_update_before_exiting() {
 }
 
 #[test]
+fn manual_pull_waits_for_a_running_update_and_does_not_repeat_it() {
+    let server = Server::start();
+    let machine = machine(&server);
+    machine.ok("pull");
+    let [began, go, printed] = ["began", "go", "printed"].map(|name| machine.root.join(name));
+    let reload = format!(
+        "touch '{}'; until [ -e '{}' ]; do sleep 0.05; done",
+        began.display(),
+        go.display()
+    );
+    let _watch = Watch::of(&machine, machine.eccfg(&["watch"]).env("ECCFG_RELOAD", reload));
+    server.wait_for_log("waiting for a change");
+    server.git().clone_of("default").push_file("new.conf", "new\n");
+    eventually("the reload has begun", || began.exists());
+    let reloads = machine.reloads();
+
+    let output = File::create(&printed).unwrap();
+    let mut pull = machine
+        .eccfg(&["pull"])
+        .stdout(output.try_clone().unwrap())
+        .stderr(output)
+        .spawn()
+        .unwrap();
+    let printed = || fs::read_to_string(&printed).unwrap();
+    eventually("the pull waits", || printed().to_lowercase().contains("waiting"));
+    File::create(go).unwrap();
+
+    assert!(pull.wait().unwrap().success(), "{}", printed());
+    assert_eq!((machine.read("new.conf"), machine.reloads()), ("new\n".to_owned(), reloads));
+}
+
+#[test]
 fn reconnects_and_reports_an_outage_once() {
     let mut server = Server::with(listening("127.0.27.9:0"));
     let address = server.address.to_string();

@@ -31,6 +31,7 @@ host_create
 host_boot
 check_within 10 "the server responds" live
 check "a node is bootstrapped" eccfg bootstrap
+in_host systemctl stop eccfg-watch
 in_host cp -a "$etc" /srv/etc
 in_host systemctl start eccfg-watch
 check_within 10 "eccfg watch is connected" sh_in_host 'ss --no-header -tn state established "( dport = :2027 )" | grep -q .'

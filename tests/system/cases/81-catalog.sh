@@ -59,6 +59,7 @@ rollout_stops() {
 check_within 20 "the rollout stops when the node rejects the revision" rollout_stops
 
 check "a node with a key" eccfg bootstrap
+in_host systemctl --quiet disable --now eccfg-watch.service
 pull_as() { # HOST NAME
     in_host unshare --uts sh -c "hostname $1 && exec /opt/msys/ecelerity/bin/eccfg pull --auto"
 }

@@ -39,6 +39,7 @@ bootstrap() {
     in_host env ECCFG_PASSWORD='chosen-before' /opt/msys/ecelerity/bin/eccfg --username admin bootstrap
 }
 check_output '^A    .*/conf/default/ecelerity.conf$' "eccfg bootstrap starts the server and waits for its certificate" bootstrap
+check_equal "disabled enabled enabled" "$(update_units)" "a node that has the timer keeps it"
 store_password
 export PASSWORD='chosen-before'
 git_admin clone --quiet "$(repository)" "$WORK/clone-late"

@@ -51,17 +51,17 @@ check_equal "root:ecuser 1775" "$(who $etc)" "ecuser can swap its own files in e
 in_host systemctl --quiet mask eccfg-put-running.timer
 check_output '^A    /opt/msys/ecelerity/etc/conf/default/ecelerity.conf$' "root bootstraps from the local server without a prompt" \
     eccfg bootstrap
-check_equal "enabled masked" "$(in_host systemctl is-enabled eccfg-{pull,put-running}.timer | xargs)" \
-    "bootstrap enables the timers that are not masked"
-check "it starts them" is_active eccfg-pull.timer
-check_output '^passed +updates' "doctor accepts the timer" eccfg doctor
+check_equal "enabled disabled masked" "$(update_units)" "bootstrap enables the watch, and no masked unit"
+check "it starts the watch" is_active eccfg-watch.service
+check "a manual pull works beside it" eccfg pull
+check_output '^passed +updates' "doctor accepts the watch" eccfg doctor
 in_host systemctl --quiet unmask eccfg-put-running.timer
-in_host systemctl --quiet disable --now eccfg-pull.timer
+in_host systemctl --quiet disable --now eccfg-watch.service
 check "a repeated bootstrap succeeds" eccfg bootstrap --if-missing
 in_host mkdir -m 0777 /srv/root
 check "so does one with --root" eccfg --root /srv/root bootstrap --node-name other --clustername default \
     --fingerprint "SHA256:$(openssl x509 -noout -fingerprint -sha256 -in "$(state_dir)/apache/server.crt" | cut -d = -f 2)"
-check_output '^failed +updates' "neither enables a timer, and doctor fails without one" eccfg doctor
+check_output '^failed +updates' "neither enables a unit, and doctor fails without one" eccfg doctor
 check "the other node is removed" eccfg nodes remove --yes other
 received_commands >/dev/null
 check_equal "" "$(foreign_files)" "ecuser owns the entire working copy"

@@ -184,6 +184,7 @@ hidden=/opt/msys/ecelerity/etc/conf/cm1
 check "the intruder has hidden a file" at cm1 sh_in_host "mkdir $hidden && echo '*' >$hidden/.gitignore"
 sed -i 's/mta1/cm1/' "$blocks/12"
 fill_in_fingerprint 12 "$(at cm1 fingerprint)"
+at cm1 in_host systemctl stop eccfg-watch
 check "rebuild the node" at cm1 block 12 "$new_secret"
 check_code 1 "the hidden file is gone" at cm1 in_host test -e "$hidden"
 check_code 1 "the node's key has changed" [ "$(cat "$stolen/node.key")" = "$(at cm1 in_host cat /opt/msys/ecelerity/etc/.eccfg/key)" ]

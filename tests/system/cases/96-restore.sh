@@ -14,16 +14,16 @@ check_nodes_have() { # TEXT DESCRIPTION
         check_within 130 "$host: $2" at "$host" node_has "$1"
     done
 }
-set_up_node() { # UNIT
-    dpkg_install "$(package)" && mail_server_create &&
+set_up_node() { # UNIT-TO-MASK
+    dpkg_install "$(package)" && mail_server_create && in_host systemctl mask "$1" &&
         in_host env ECCFG_PASSWORD="$secret" /opt/msys/ecelerity/bin/eccfg bootstrap --username admin \
-            --fingerprint "$(at cm1 fingerprint)" cm1 &&
-        in_host systemctl enable --now "$1"
+            --fingerprint "$(at cm1 fingerprint)" cm1
 }
 
 three_members cm4 cm5 cm6 mta1 mta2
-check "mta1 watches" at mta1 set_up_node eccfg-watch.service
-check "mta2 pulls by timer" at mta2 set_up_node eccfg-pull.timer
+check "mta1 watches" at mta1 set_up_node eccfg-pull.timer
+check "mta2 pulls by timer" at mta2 set_up_node eccfg-watch.service
+check_equal "masked enabled enabled" "$(at mta2 update_units)" "the timer stands in for a masked watch"
 check "a commit before the backup" at cm1 change saved
 check "a backup of a member whose key the nodes have only learned" at cm2 in_host "$ecconfigd" backup /root/ecconfigd.tar
 at cm2 in_host cat /root/ecconfigd.tar | at cm4 sh_in_host 'cat >/root/ecconfigd.tar'

@@ -96,8 +96,9 @@ check_equal "?    default/mine.txt" "$(eccfg_at mta1 status)" "an unversioned fi
 check "the unrelated cron job is kept" at mta1 in_host grep ec_rotate /etc/cron.d/msys-ecelerity-others
 check_equal "0 1 * * * root /opt/msys/ecelerity/bin/ec_rotate" \
     "$(at manager sh_in_host 'cat /etc/cron.d/msys-ecelerity-cluster-mgr*')" "only the manager's unrelated cron job is left"
-check_equal "disabled enabled" "$(at mta1 in_host systemctl is-enabled eccfg-{pull,put-running}.timer | xargs)" \
-    "the takeover has enabled the timers, and the watch has replaced one"
+check_equal "enabled disabled enabled" \
+    "$(at mta1 in_host systemctl is-enabled eccfg-watch.service eccfg-{pull,put-running}.timer | xargs)" \
+    "the takeover has enabled the watch and the save timer"
 check_equal stop "$(at mta1 in_host cat /run/eccfg-action)" "the original's eccfg service was stopped"
 check_code 1 "the original's eccfg service was removed" at mta1 sh_in_host 'test -e /etc/init.d/eccfg || test -L /etc/rc3.d/S86eccfg'
 at mta1 host_reboot

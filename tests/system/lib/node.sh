@@ -19,6 +19,11 @@ as() { # USER ARGUMENTS…
         /opt/msys/ecelerity/bin/eccfg --username admin "$@"
 }
 
+# Prints whether the watch, the pull timer and the save timer are enabled.
+update_units() {
+    { in_host systemctl is-enabled eccfg-watch.service eccfg-{pull,put-running}.timer || true; } | xargs
+}
+
 # Stores ecuser's password on the node.
 store_password() {
     password ecuser | in_host /opt/msys/ecelerity/bin/eccfg store-password

@@ -87,7 +87,7 @@ pub fn run(
         EccfgCommand::Takeover(options) => takeover::prepare_switch(session, options)?,
         _ => None,
     };
-    let timers = setup::timers::prepare(session, &command)?;
+    let units = setup::units::prepare(session, &command)?;
 
     drop_privileges(session, &command)?;
     warn_about_current_directory(session);
@@ -105,7 +105,7 @@ pub fn run(
         Requirement::Node(_) | Requirement::User | Requirement::Server => {}
     }
     dispatch(session, command, files, switch, CommitSubmission::new(scheduled_at), printer)
-        .inspect(|_| setup::timers::enable(session, timers))
+        .inspect(|_| setup::units::enable(session, units))
 }
 
 /// Runs a command in the caller's git clone, if it supports that and there is one. Returns whether it has run.

@@ -141,7 +141,8 @@ pub enum EccfgCommand {
     /// Make this machine a node and fetch its configuration.
     ///
     /// Files that are already in the directory stay as they are, and become local changes to commit or discard.
-    /// As root, it also enables eccfg-pull.timer and eccfg-put-running.timer, unless they are masked.
+    /// As root, it also enables eccfg-watch.service and eccfg-put-running.timer, unless they are masked. It uses
+    /// eccfg-pull.timer instead of the watch if that timer is enabled or the watch is masked.
     ///
     /// To add a node without a password, run `eccfg token create --node NAME --subcluster NAME` where you are logged
     /// in, or `ecconfigd token --node NAME` on a server. Both print the bootstrap command to run on the node.
@@ -156,7 +157,7 @@ pub enum EccfgCommand {
     /// Convert a Subversion working copy in place.
     ///
     /// The working copy keeps its revision, local changes and untracked files. The original programs and cron jobs
-    /// are replaced, and the timers are enabled. It is safe to run this command again.
+    /// are replaced, and the same units are enabled as by `eccfg bootstrap`. It is safe to run this command again.
     #[command(after_help = examples(&["eccfg takeover --username admin", "eccfg takeover --undo"]))]
     Takeover(NodeTakeoverOptions),
     /// Create a key for this node and register it with the servers.
@@ -185,7 +186,7 @@ pub enum EccfgCommand {
     Pull(PullOptions),
     /// Pull each new revision as soon as it is available.
     ///
-    /// Runs until it is stopped, usually as eccfg-watch.service instead of the timer. It waits for the server to
+    /// Runs until it is stopped, usually as eccfg-watch.service. It waits for the server to
     /// announce a change and then does the same as `eccfg pull --auto`. If no server is reachable, it retries with
     /// a delay of up to about a minute.
     #[command(after_help = examples(&["eccfg watch"]))]

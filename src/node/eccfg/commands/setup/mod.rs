@@ -12,5 +12,5 @@ pub mod password;
 pub mod register;
 pub mod relocate;
 pub mod takeover;
-pub mod timers;
 pub mod trust;
+pub mod units;

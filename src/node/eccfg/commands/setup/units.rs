@@ -8,7 +8,9 @@ use crate::Error;
 use crate::cli::args::EccfgCommand;
 use crate::session::Session;
 
-const TIMERS: &str = "eccfg-pull.timer eccfg-put-running.timer";
+const WATCH: &str = "eccfg-watch.service";
+const PULL_TIMER: &str = "eccfg-pull.timer";
+const SAVE_TIMER: &str = "eccfg-put-running.timer";
 
 /// Prepares root's step if this command sets up the machine's own working copy.
 pub fn prepare(session: &Session, command: &EccfgCommand) -> Result<Option<SwitchStep>, Error> {
@@ -24,10 +26,16 @@ pub fn prepare(session: &Session, command: &EccfgCommand) -> Result<Option<Switc
         return Ok(None);
     }
     let report = if session.output.is_quiet { "true" } else { "echo" };
+    // A node that already has the timer keeps it.
     let commands = format!(
-        "for timer in {TIMERS}; do
-            systemctl is-enabled $timer | grep -q ^masked && continue
-            systemctl --quiet enable --now $timer && {report} Enabled $timer. || exit
+        "is_masked() {{ systemctl is-enabled $1 | grep -q ^masked; }}
+        updates={WATCH}
+        if systemctl --quiet is-enabled {PULL_TIMER} || is_masked {WATCH}; then
+            updates={PULL_TIMER}
+        fi
+        for unit in $updates {SAVE_TIMER}; do
+            is_masked $unit && continue
+            systemctl --quiet enable --now $unit && {report} Enabled $unit. || exit
         done"
     );
     SwitchStep::spawn(&commands).map(Some).map_err(|error| Error::refused(error, []))
@@ -36,7 +44,9 @@ pub fn prepare(session: &Session, command: &EccfgCommand) -> Result<Option<Switc
 /// A failure is only a warning, because the node is set up, and another bootstrap would be rejected.
 pub fn enable(session: &Session, step: Option<SwitchStep>) {
     if step.is_some_and(|step| step.run().is_err()) {
-        let warning = Message::new("cannot enable the timers, so this node gets no updates");
-        session.output.warn(warning.hint(format!("run `systemctl enable --now {TIMERS}`")));
+        let warning = Message::new("cannot enable the units, so this node gets no updates");
+        session
+            .output
+            .warn(warning.hint(format!("run `systemctl enable --now {WATCH} {SAVE_TIMER}`")));
     }
 }
