@@ -119,6 +119,34 @@ fn open_relay_is_reverted_without_a_stanza() {
 }
 
 #[test]
+fn undo_to_files_that_have_never_run_must_not_open_a_relay() {
+    let site = Site::new("");
+    let _peer = HealthyPeer::of(&site.server);
+    site.clone.push_file("b.conf", "to be undone");
+    assert!(site.update("250 551", &[]).0);
+    site.clone.push_file("a.conf", "250 551 OPEN");
+
+    let printed = text(&site.eccfg(&["undo", "--yes", "3"]).output().unwrap())
+        + &text(&site.eccfg(&["pull"]).output().unwrap());
+
+    assert!(printed.contains("open relay") && site.loaded() != "250 551 OPEN", "{printed}");
+}
+
+#[test]
+fn interrupted_trial_is_no_baseline_for_the_next_release() {
+    let site = Site::new("");
+    let _peer = HealthyPeer::of(&site.server);
+    assert!(site.update("250 551", &[]).0);
+    let reload =
+        format!("printf '250 551 OPEN' >{}; kill -9 $PPID", site.node.etc("loaded").display());
+    assert!(site.update("250 551 OPEN", &[("ECCFG_RELOAD", &reload)]).0);
+
+    let (is_kept, printed) = site.update("250 552 OPEN", &[]);
+
+    assert!(!is_kept && printed.contains("open relay"), "{printed}");
+}
+
+#[test]
 fn lost_domain_is_reverted_although_the_default_source_may_relay() {
     let site = Site::new(r#"probe { accept = ( "in@example.com" ) }"#);
     let _peer = HealthyPeer::of(&site.server);

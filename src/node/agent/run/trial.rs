@@ -205,11 +205,11 @@ impl Run<'_> {
         }
         // A mail server that is down, or runs files that have not passed, cannot show what has worked.
         let is_healthy = self.memory.health() == NodeHealth::Healthy;
-        if !is_leaving
-            && (!is_healthy || self.memory.loaded().is_none())
-            && let Some(earlier) =
+        if (!is_healthy || self.memory.loaded().is_none())
+            && let Some(mut earlier) =
                 status::earlier_baseline(context, self.working_copy, &rules, tree.release.id())
         {
+            earlier.hidden_port.take_if(|_| is_leaving);
             return Ok(Some(earlier));
         }
         if !is_healthy {
@@ -227,8 +227,8 @@ impl Run<'_> {
         let before = Some(before).filter(|_| !has_samples);
         let mut baseline =
             take_baseline(context, self.working_copy, &rules, before, tree.release.id(), may_hide)?;
-        // The site may trust the node's network, although a distribution's default or the undone change does not.
-        if is_leaving || is_new_node {
+        // The site may trust the node's network, although a distribution's default does not.
+        if is_new_node {
             baseline.drop_relay_check();
         }
         Ok(Some(baseline))
