@@ -1,13 +1,17 @@
 """Simulated hosts: network namespaces with one interface for members and one for clients."""
 
 import contextlib
+import ctypes
 import os
+import socket
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import network
 
 MTU = "9000"
+CLONE_NEWNET = 0x40000000
 # What programs inherit from the machine that runs the test.
 ENVIRONMENT = {"PATH": os.environ["PATH"]}
 
@@ -20,6 +24,10 @@ def address(number):
 def client_address(number):
     """The address that clients connect to. Network faults do not affect it."""
     return f"10.78.{number}.2"
+
+
+def node_address(number: int) -> str:
+    return f"10.79.0.{number + 1}"
 
 
 def create(count, seed, baseline):
@@ -57,14 +65,29 @@ def create_for_nodes(count, members):
         host = f"hn{number}"
         _ip("netns", "add", host)
         _ip("link", "add", host, "up", "master", "nodes", "type", "veth", "peer", "name", "eth0", "netns", host)
-        _ip("-n", host, "address", "add", f"10.79.0.{number + 1}/24", "dev", "eth0")
+        _ip("-n", host, "address", "add", f"{node_address(number)}/24", "dev", "eth0")
         _ip("-n", host, "link", "set", "eth0", "up")
+        _ip("-n", host, "link", "set", "lo", "up")
         _ip("-n", host, "route", "add", "default", "via", "10.79.0.254")
 
 
 def connect_node(number, is_connected):
     """While a node is disconnected, its packets are dropped without an error."""
     _ip("link", "set", f"hn{number}", *(["master", "nodes"] if is_connected else ["nomaster"]))
+
+
+def listen(host: str, port: int) -> socket.socket:
+    """Opens a port on all addresses of a host."""
+
+    def in_namespace() -> socket.socket:
+        with open(f"/run/netns/h{host}") as namespace:
+            if ctypes.CDLL(None, use_errno=True).setns(namespace.fileno(), CLONE_NEWNET):
+                raise OSError(ctypes.get_errno(), f"cannot enter the network of {host}")
+        return socket.create_server(("", port))
+
+    # The thread stays in the namespace, so it must not be used for anything else.
+    with ThreadPoolExecutor(1) as thread:
+        return thread.submit(in_namespace).result()
 
 
 def signal_all(host, signal):

@@ -30,10 +30,11 @@ ROUNDS_PER_CLUSTER = 3
 MINIMUM_PER_MINUTE = {"committed changes": 8, "loads": 15, "node statuses": 50, "server fault": 1}
 LONG_RUN = 600
 IN_A_LONG_RUN = [
-    "abort", "API commit", "approve", "arrivals after a canary", "backups", "changes during a freeze",
+    "abort", "API commit", "approve", "arrivals after a canary", "arrivals after a first node", "backups",
+    "changes before a pause", "changes during a freeze", "conflicting edit", "closed ports", "open relays",
     "changes during a hold", "changes during a pause", "changes during a revocation", "commit", "failed loads", "fix",
     "joint commit", "node commit", "node fault", "proposals and scheduled changes", "push", "restore", "retry",
-    "reverts despite a fault", "rotate key", "secret", "stable changes without waves", "starts by hand", "stops",
+    "reverts despite a fault", "rotate key", "secret", "stable direct changes", "starts by hand", "stops",
     "successful waits", "undo", "uses of revoked tokens",
 ]
 
@@ -46,7 +47,8 @@ def run(args):
     site = Site(cluster)
     problems = []
     try:
-        site.create()
+        # The previous version reverts by the probe only with a stanza.
+        site.create("probe { }\n" if args.upgrade_from else "")
         problems += _run_rounds(site, args)
     finally:
         _save(site)

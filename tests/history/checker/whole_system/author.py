@@ -42,7 +42,7 @@ class Author:
     def get(self, path):
         return need(self.site.api(self.site.begin("read"), self.member(), "GET", path)).response
 
-    def _marker(self, effect, repository=None):
+    def marker(self, effect=GOOD, repository=None):
         return Marker(repository or self.subcluster, next(self.site.numbers), effect)
 
     def _begin(self, kind, added, options, target=None):
@@ -66,14 +66,14 @@ class Author:
             yield tree, lambda request, *arguments: self.site.on_laptop(request, member, *arguments, directory=tree)
 
     def with_eccfg(self, effect=GOOD, name=None, **options):
-        marker = self._marker(effect)
+        marker = self.marker(effect)
         with self.checkout() as (tree, eccfg):
             self._write(tree, marker, name)
             return eccfg(self._begin("commit", [marker], options), *_commit_arguments(_subject(marker), options))
 
     def joint(self, effect=GOOD, name=None, **options):
         own_effect, global_effect = self.rng.sample([effect, GOOD], 2)
-        own = self._marker(own_effect)
+        own = self.marker(own_effect)
         halves = [own, Marker(GLOBAL, own.number, global_effect)]
         with self.checkout() as (tree, eccfg):
             for marker in halves:
@@ -81,13 +81,13 @@ class Author:
             return eccfg(self._begin("joint commit", halves, options), *_commit_arguments(_subject(own), options))
 
     def to_global(self, effect=GOOD, **options):
-        marker = self._marker(effect, GLOBAL)
+        marker = self.marker(effect, GLOBAL)
         with self.checkout() as (tree, eccfg):
             self._write(tree, marker, "change")
             return eccfg(self._begin("commit", [marker], options), *_commit_arguments(_subject(marker), options))
 
     def secret(self, effect=GOOD, **options):
-        marker = self._marker(effect)
+        marker = self.marker(effect)
         with self.checkout() as (tree, eccfg):
             source = tree.parent / "plaintext"
             source.write_text(f"{marker}\n{PLAINTEXT}\n")
@@ -95,8 +95,8 @@ class Author:
             return eccfg(self._begin("secret", [marker], options), *_commit_arguments(_subject(marker), options))
 
     def on_node(self, node):
-        marker = self._marker(GOOD)
-        file = node.tree / _path(marker, "local")
+        marker = self.marker(GOOD)
+        file = node.tree / path_of(marker, "local")
         request = self._begin("node commit", [marker], {}, node.name)
         self.site.edits[node.name] |= {marker}
         try:
@@ -106,11 +106,13 @@ class Author:
         return self.site.on_node(request, node, "commit", "--add-all", "--message", _subject(marker), file)
 
     def with_api(self, effect=GOOD, name="change", token=None, member=None, **options):
-        marker = self._marker(effect)
+        return self.add_with_api(self.marker(effect), name, token, member, **options)
+
+    def add_with_api(self, marker, name, token=None, member=None, **options):
         body = {
             "expected_revision": self.get(f"/subclusters/{self.subcluster}")["revision"],
             "message": _subject(marker),
-            "changes": [{"action": "write", "path": _path(marker, name), "content": f"# {marker}\n"}],
+            "changes": [{"action": "write", "path": path_of(marker, name), "content": f"# {marker}\n"}],
             "options": _push_options(options),
         }
         request = self._begin("API commit", [marker], options, token and token["id"])
@@ -118,7 +120,7 @@ class Author:
         return self.site.api(request, member or self.member(), "POST", path, body, token and ("token", token["token"]))
 
     def with_git(self, effect=GOOD, has_syntax_error=False, **options):
-        marker = self._marker(effect)
+        marker = self.marker(effect)
         member = self.member()
         with tempfile.TemporaryDirectory(dir=self.site.directory) as clone:
             if git("clone", self.site.url(member, self.subcluster), clone).returncode:
@@ -161,14 +163,14 @@ class Author:
     def _write(self, tree, marker, name=None):
         """Puts a marker into a new file or, unless that has a name, perhaps into the shared one."""
         if name or self.rng.random() < 0.5:
-            (tree / _path(marker, name or "change")).write_text(f"# {marker}\n")
+            (tree / path_of(marker, name or "change")).write_text(f"# {marker}\n")
             return
         lines = (tree / SHARED_FILE).read_text().splitlines(keepends=True)
         lines.insert(self.rng.randrange(len(lines)), f"# {marker}\n")
         (tree / SHARED_FILE).write_text("".join(lines))
 
 
-def _path(marker, name):
+def path_of(marker, name):
     return f"{GLOBAL if marker.repository == GLOBAL else 'default'}/{name}-{marker.number}.conf"
 
 

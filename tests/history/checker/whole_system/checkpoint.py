@@ -111,6 +111,8 @@ def _differences(site, must_be_complete, before_restore=None):
         else:
             comparison = _Comparison(node, site.edits[node.name], histories)
             is_unchanged_by_restore = before_restore and before_restore[node.name] == node.active()
+            if (must_be_complete or not any(row["held"] for row in rows)) and (fault := node.smtp_fault()):
+                yield f"{node.name} {fault}"
             for row in rows:
                 yield from comparison.with_row(row)
                 if must_be_complete:

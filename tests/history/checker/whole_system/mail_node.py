@@ -1,17 +1,19 @@
 """A node with its own disk and a scripted mail server."""
 
+import contextlib
 import json
 import signal
 import subprocess
 import threading
 import time
+from collections.abc import Iterator
 from pathlib import Path
-from typing import NamedTuple
+from typing import NamedTuple, Optional
 
 import hosts
 from disk import Disk
 
-from . import markers
+from . import markers, smtp
 from .transcript import now
 
 MAIL_SERVER = Path(__file__).with_name("mail-server")
@@ -51,7 +53,9 @@ class MailNode:
         self._loads.write_text("0 loaded\n")
         self._is_up = threading.Event()
         self._agent = None
-        self.environment = {"TREE": self.tree, "LOADS": self._loads, "ECCFG_PROBE": "off"}
+        # Held while the agent runs, and while a person has stopped the timer.
+        self._timer = threading.Lock()
+        self.environment = {"TREE": self.tree, "LOADS": self._loads}
         for command in ["check", "reload", "health", *["restart"] * can_restart]:
             self.environment[f"ECCFG_{command.upper()}"] = f"'{MAIL_SERVER}' {command}"
         self.environment |= hosts.ENVIRONMENT | hosts.clock(CLOCK_OFFSETS[number % len(CLOCK_OFFSETS)])
@@ -67,13 +71,28 @@ class MailNode:
         arguments = ["watch"] if self.is_watching else ["pull", "--auto"]
         with open(self.log, "a") as log:
             while self._is_up.wait():
-                self._agent = subprocess.Popen(
-                    [*self.eccfg, *arguments], env=self.environment, stdin=subprocess.DEVNULL,
-                    stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-                with self._agent:
+                with self._timer, subprocess.Popen(
+                        [*self.eccfg, *arguments], env=self.environment, stdin=subprocess.DEVNULL,
+                        stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as self._agent:
                     for line in self._agent.stdout:
                         print(f"{now():.2f} {line}", end="", file=log, flush=True)
                 time.sleep(INTERVAL)
+
+    @contextlib.contextmanager
+    def timer_stopped(self) -> Iterator[bool]:
+        """Keeps a node on a timer from pulling. Yields False if its running pull does not end in time."""
+        is_stopped = self._timer.acquire(timeout=RESPONSE_TIME)
+        try:
+            yield is_stopped
+        finally:
+            if is_stopped:
+                self._timer.release()
+
+    def listen(self) -> None:
+        smtp.listen(self.host, lambda: {marker.effect for marker in self.active()})
+
+    def smtp_fault(self) -> Optional[str]:
+        return smtp.fault(hosts.node_address(self.number))
 
     def _start_by_hand(self):
         """Plays the person who starts a dead mail server, with whatever files the node has left for it."""

@@ -12,8 +12,11 @@ INVALID = "invalid"
 LATE = ["late", "crashing"]
 # The mail server exits, and has to be started.
 FATAL = ["fatal", "crashing"]
-# See the script mail-server.
-BAD = [INVALID, "unloadable", "unhealthy", "hanging", "fatal", *LATE]
+# The mail server passes its health check, but drops every connection or relays for anybody. See smtp.py.
+CLOSED = "closed"
+OPEN = "open"
+# For the others, see the script mail-server.
+BAD = [INVALID, "unloadable", "unhealthy", "hanging", "fatal", *LATE, CLOSED, OPEN]
 
 _PATTERN = re.compile(r"marker-([a-z]+)-(\d+)-([a-z]+)")
 

@@ -12,8 +12,8 @@ import time
 from history import OK
 
 from . import backups, markers
-from .author import Author, Unavailable, need
-from .site import GUARDED, REVIEWER
+from .author import Author, Unavailable, need, path_of
+from .site import GUARDED, REVIEWER, WITH_DEFAULT_PLAN
 
 # Seconds.
 ROLLOUT_WAIT = 10
@@ -55,6 +55,7 @@ class Operator:
                 self._deploy, self._deploy, self._fail, self._fail, self._fail, self._abort, self._pause, self._hurry,
                 self._undo, self._hold, self._freeze, self._propose, self._schedule, self._revoke_token,
                 self._revoke_node, self._rotate_key, self._work_on_node, self._back_up, self._mistype,
+                self._pause_before_fetch, self._commit_and_pull, self._forget_edit,
             ]
             self.rng.shuffle(self._tasks)
         with contextlib.suppress(Unavailable):
@@ -101,9 +102,9 @@ class Operator:
     def _command(self, name):
         return self._eccfg(self._begin(name), "rollout", name, "--subcluster", self.subcluster)
 
-    def _pull(self, kind, node, option):
+    def _pull(self, kind, node, *options):
         """Even a pull that fails may have had the mail server load the files."""
-        request = self.site.on_node(self._begin(kind, node.name), node, "pull", option)
+        request = self.site.on_node(self._begin(kind, node.name), node, "pull", *options)
         request.finish(OK, request.response)
 
     # Tasks
@@ -154,6 +155,42 @@ class Operator:
         need(self._command("pause"))
         self._meanwhile()
         self._command(self.rng.choice(["resume", "promote"]))
+
+    def _pause_before_fetch(self) -> None:
+        node = next(node for node in self.nodes if not node.is_watching)
+        with node.timer_stopped() as is_stopped:
+            if not is_stopped:
+                raise Unavailable
+            stop = self._begin("stop timer", node.name)
+            need(self.author.change())
+            self._sleep(1.5)
+            need(self._command("pause"))
+            # Until a member has applied the pause, it can still hand out the release.
+            if all(self.site.rollout(member, self.subcluster) for member in self.site.members):
+                stop.finish(OK, {})
+        self._sleep(4)
+        self._command("resume")
+
+    def _commit_and_pull(self) -> None:
+        need(self.author.change())
+        if self.subcluster == WITH_DEFAULT_PLAN:
+            self._pull("pull", self.rng.choice(self.nodes))
+
+    def _forget_edit(self) -> None:
+        """Somebody has left a file on a node, and a commit adds another of the same name."""
+        marker = self.author.marker()
+        node = self.rng.choice(self.nodes)
+        file = node.tree / path_of(marker, "forgotten")
+        edit = self._begin("conflicting edit", node.name)
+        try:
+            with contextlib.suppress(OSError):
+                file.write_text("# forgotten\n")
+            need(self.author.add_with_api(marker, "forgotten"))
+            self._await_rollout()
+        finally:
+            if file.exists() and not markers.find(file.read_text()):
+                file.unlink()
+            edit.finish(OK, {})
 
     def _hurry(self):
         need(self.author.change(now=None))

@@ -11,17 +11,21 @@ import json
 import math
 import re
 import time
+from collections.abc import Iterator
 
 from history import REJECTED
 
 from . import markers
-from .markers import GLOBAL, GOOD, INVALID, LATE
-from .site import BAKE, CONFIRM, PLAINTEXT, SUBCLUSTERS, WITH_WAVES
-from .transcript import now
+from .mail_node import MailNode
+from .markers import CLOSED, GLOBAL, GOOD, INVALID, LATE, OPEN, Marker
+from .site import BAKE, CONFIRM, DIRECT, PLAINTEXT, SUBCLUSTERS, WITH_DEFAULT_PLAN, WITH_WAVES
+from .transcript import Request, now
 
 # Seconds by which two readings of the clocks can be off.
 CLOCK_ERROR = 0.03
 UNDO = ("undo", "fix")
+# Seconds after which a rollout skips a watching node that has not fetched its release.
+FETCH_TIME = 15
 
 
 class Oracle:
@@ -52,7 +56,8 @@ class Oracle:
         rules = [
             self.responses_are_true, self.commits_lose_nothing, self.waiting_changes_wait, self.revoked_tokens_do_nothing,
             self.backups_are_consistent, self.releases_are_whole_and_checked, self.a_mail_server_confirms,
-            self.canaries_go_first, self.only_a_person_ends_a_stop, self.barriers_hold, self.failures_are_remembered,
+            self.canaries_go_first, self.one_mail_server_goes_first, self.only_evidence_stops_a_change,
+            self.only_a_person_ends_a_stop, self.barriers_hold, self.failures_are_remembered,
             self.reverts_need_no_server_and_no_space, self.stable_changes_stay,
             self.node_statuses_are_true, self.waits_are_true, self.secrets_stay_secret,
         ]
@@ -188,6 +193,9 @@ class Oracle:
             for load in self._recent_loads(node):
                 self.checked["loads"] += 1
                 self.checked["starts by hand"] += load.is_by_hand
+                effects = {marker.effect for marker in load.markers}
+                self.checked["closed ports"] += CLOSED in effects
+                self.checked["open relays"] += OPEN in effects
                 global_half = markers.of_repository(load.markers, GLOBAL)
                 if global_half not in shared or load.markers - global_half - edits not in own:
                     yield f"{node.name} loaded files at {load.time} that are no revision"
@@ -213,7 +221,7 @@ class Oracle:
             for status in self._statuses(subcluster):
                 for marker in (self._stable(status) & self.change_of.keys()) - seen:
                     seen.add(marker)
-                    self.checked["stable changes without waves"] += subcluster not in WITH_WAVES
+                    self.checked["stable direct changes"] += subcluster == DIRECT
                     if marker.effect != GOOD:
                         yield f"{marker} was stable in {subcluster} at {status.end}"
                     elif self._first_load(self.site.nodes_of(subcluster), marker) + BAKE > status.end + CLOCK_ERROR:
@@ -262,15 +270,70 @@ class Oracle:
         loaded = {load.markers - edits for load in self.loads[node] if load.time < end}
         return any(self._stable(status) - edits not in loaded for status in before[-1:] + during + after[:1])
 
+    def _may_prove_nothing(self, node: MailNode, marker: Marker, end: float) -> bool:
+        start = self.change_of[marker].start
+        return (self._may_not_count(node, start, end) or self._may_seem_unhealthy(node, marker, end)
+                or self._may_have_skipped_stable(node, start, end))
+
+    def _obstacles(self, node: MailNode) -> list[Request]:
+        """The periods in which a node may be unable to try a release."""
+        faults = [fault for fault in self._possible(["node fault"], target=node.name) if fault.command == "fill-disk"]
+        return faults + self._possible(["conflicting edit"], target=node.name)
+
+    def _may_be_skipped(self, node: MailNode, marker: Marker, end: float) -> bool:
+        """Whether the node may have been passed over before it loaded the change."""
+        start = self.change_of[marker].start
+        loaded = self._first_load([node], marker)
+        is_late = min(loaded, end) - start >= FETCH_TIME
+        # A report of an obstacle stands until the node tries again.
+        return is_late or _any_between(self._obstacles(node), start - FETCH_TIME, min(loaded, end))
+
+    def one_mail_server_goes_first(self) -> Iterator[str]:
+        """Whichever node that is, no second one gets a change before it has baked there."""
+        for subcluster in [*WITH_WAVES, WITH_DEFAULT_PLAN]:
+            nodes = self.site.nodes_of(subcluster)
+            for node in nodes:
+                for marker, arrival in self.arrivals[node].items():
+                    start = self.change_of[marker].start
+                    # After a retry, another node can be the first.
+                    if (start < self.site.safe_defaults_since or self._was_hurried(marker, node, arrival)
+                            or self._has_joined(node, marker, arrival) or _any_between(self.retries[subcluster], start, arrival)):
+                        continue
+                    earlier = [other for other in nodes if self.arrivals[other].get(marker, math.inf) < arrival
+                               and not self._has_joined(other, marker, arrival)
+                               and not self._may_prove_nothing(other, marker, arrival)]
+                    if not earlier:
+                        continue
+                    self.checked["arrivals after a first node"] += 1
+                    if marker.effect != GOOD:
+                        yield f"{marker} got past {earlier[0].name} to {node.name} at {arrival}"
+                    elif self._first_load(nodes, marker) + BAKE > arrival + CLOCK_ERROR:
+                        yield f"{node.name} loaded {marker} at {arrival}, before it had baked on {earlier[0].name}"
+
+    def only_evidence_stops_a_change(self) -> Iterator[str]:
+        """A node that is silent, edited or full has not tried a good release, and so cannot fail it."""
+        nodes = {node.name: node for node in self.site.nodes}
+        for status in self.transcript.acknowledged("rollout status"):
+            stop = status.response.get("stop")
+            if not stop or stop["subcluster"] != status.subcluster:
+                continue
+            release = self._release(status.subcluster, stop["release"])
+            changes = [self.change_of[marker] for marker in release - self._release(status.subcluster, stop["base"])
+                       if marker in self.change_of]
+            if markers.bad(release) or not any(change.start >= self.site.safe_defaults_since for change in changes):
+                continue
+            for failed in stop["nodes"]:
+                edits = self.site.edits[failed["node"]]
+                if all(load.markers - edits != release - edits for load in self.loads[nodes[failed["node"]]]):
+                    yield f"{failed['node']} stopped {stop['release']} without loading it: {failed['reason']}"
+
     def canaries_go_first(self):
         for subcluster in WITH_WAVES:
             canary, *others = self.site.nodes_of(subcluster)
             for node in others:
                 for marker, arrival in self.arrivals[node].items():
-                    start = self.change_of[marker].start
                     if (self._was_hurried(marker, node, arrival) or self._has_joined(node, marker, arrival)
-                            or self._may_not_count(canary, start, arrival) or self._may_seem_unhealthy(canary, marker, arrival)
-                            or self._may_have_skipped_stable(canary, start, arrival)):
+                            or self._may_prove_nothing(canary, marker, arrival) or self._may_be_skipped(canary, marker, arrival)):
                         continue
                     self.checked["arrivals after a canary"] += 1
                     if marker.effect != GOOD:
@@ -332,14 +395,22 @@ class Oracle:
             for node in self.site.nodes_of(barrier.subcluster):
                 if target not in (None, node.name):
                     continue
+                self.checked["changes before a pause"] += self._last_chance(node, barrier) < barrier.end
                 for marker, arrival in self.arrivals[node].items():
                     start = self.change_of[marker].start
-                    if start < barrier.end or arrival >= until:
+                    if start < self._last_chance(node, barrier) or arrival >= until:
                         continue
                     # An administrator's pull needs no node key.
-                    is_requested = barrier.kind == "revoke node" and self._has_joined(node, marker, arrival)
+                    is_requested = barrier.kind == "revoke node" and _any_between(
+                        self._possible(["pull", "pull now"], target=node.name), start, arrival)
                     if not is_requested and not (barrier.kind == "freeze" and self._was_hurried(marker, node, arrival)):
                         yield f"{node.name} loaded {marker} at {arrival} despite {barrier}"
+
+    def _last_chance(self, node: MailNode, barrier: Request) -> float:
+        """Until when a node may have fetched a change despite a barrier. A pause also holds what was already assigned."""
+        stops = [stop.start for stop in self.transcript.acknowledged("stop timer")
+                 if stop.target == node.name and self.site.safe_defaults_since <= stop.start <= barrier.end <= stop.end]
+        return min(stops) if stops and barrier.kind == "pause" else barrier.end
 
     def _kills(self, node, start, end):
         faults = self._possible(["node fault"], target=node.name)

@@ -19,10 +19,12 @@ from .mail_node import MailNode
 from .markers import GLOBAL
 from .transcript import Transcript
 
-# The number of nodes in each subcluster. The first node is the canary.
+# The number of nodes in each subcluster. With configured waves, the first node is the canary.
 SUBCLUSTERS = {"east": 3, "west": 2, "staging": 3, "edge": 2}
 WITH_WAVES = ["east", "west"]
-ON_TIMERS = ["east2", "west0", "staging2"]
+WITH_DEFAULT_PLAN = "staging"
+DIRECT = "edge"
+ON_TIMERS = ["east2", "west0", "staging2", "edge1"]
 WITHOUT_RESTART_COMMAND = ["east1", "west0", "staging1", "edge0"]
 # Seconds.
 BAKE = 1
@@ -35,7 +37,7 @@ group "canary" {{ nodes = ( "*0" ) }}
 rollout "east" {{ freeze = no  waves = ( "canary" "50%" )  bake = {BAKE} }}
 rollout "west" {{ freeze = no  waves = ( "canary" )  bake = {BAKE} }}
 rollout "staging" {{ freeze = no  bake = {BAKE} }}
-rollout "edge" {{ freeze = no  bake = {BAKE} }}
+rollout "edge" {{ freeze = no  waves = ( )  bake = {BAKE} }}
 approval {{ paths = ( "*/{GUARDED}*" ) }}
 """
 REVIEWER = ("reviewer", "four unrelated words of history")
@@ -59,6 +61,8 @@ class Site:
         self.edits = collections.defaultdict(frozenset)
         # Whether operators let rollouts finish. Otherwise they mostly replace their candidates.
         self.is_calm = False
+        # From when the servers apply the rules of cluster format 2. An upgrade reaches that only at its end.
+        self.safe_defaults_since = 0
         self.nodes = []
         for subcluster, count in SUBCLUSTERS.items():
             for name in (f"{subcluster}{index}" for index in range(count)):
@@ -66,7 +70,7 @@ class Site:
                 can_restart = name not in WITHOUT_RESTART_COMMAND
                 self.nodes.append(MailNode(len(self.nodes), name, subcluster, is_watching, can_restart, cluster))
 
-    def create(self):
+    def create(self, further_settings=""):
         first = self.members[0]
         hosts.create_for_nodes(len(self.nodes), len(self.members))
         for subcluster in SUBCLUSTERS:
@@ -80,12 +84,13 @@ class Site:
         require(self.api(self.begin("setup"), first, "POST", "/accounts", account))
         # Until the reviewer has set its own password, it counts as the administrator who created it.
         require(self.api(self.begin("setup"), first, "PUT", "/password", {"password": password}, REVIEWER))
-        self.cluster.commit_global("ecconfigd.conf", SETTINGS)
+        self.cluster.commit_global("ecconfigd.conf", SETTINGS + further_settings)
         self.log_in()
         with ThreadPoolExecutor(3) as pool:
             list(pool.map(self._bootstrap, self.nodes))
 
     def _bootstrap(self, node):
+        node.listen()
         server = server_arguments(self.members[node.number % len(self.members)])
         names = ["--clustername", node.subcluster, "--node-name", node.name]
         require(self.on_node(self.begin("setup"), node, "bootstrap", *names, *server))

@@ -1,7 +1,11 @@
 """A rolling upgrade, as in docs/upgrade.md, in place of the random faults."""
 
+import math
+
 from fleet import until
 from history import OK
+
+from .transcript import now
 
 # Seconds for which the site runs after each step.
 INTERVAL = 6
@@ -14,6 +18,7 @@ class RollingUpgrade:
         self.site = site
         self.stopping = stopping
         self.report = report
+        site.safe_defaults_since = math.inf
         first, *middle, last = site.members
         early = site.nodes[::2]
         self.stages = [
@@ -40,6 +45,8 @@ class RollingUpgrade:
         if not listing or not all(member["standing"] for member in listing["members"]):
             return False
         supported = [member["standing"]["newest_format"] for member in listing["members"]]
+        if listing["format"] >= 2:
+            self.site.safe_defaults_since = min(self.site.safe_defaults_since, now())
         return listing["format"] == min(supported)
 
     def _upgrade_member(self, member, binaries):
