@@ -178,7 +178,7 @@ pub struct AssignedSettings {
     pub confirm: u32,
     /// How long after the last local edit the committed files are restored; `None` if drift is only reported.
     pub restore_after: Option<u32>,
-    /// The `probe` stanza, if there is one.
+    /// The rules by which the SMTP probe reverts a release; `None` if it only reports.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub probe: Option<Box<ProbeRules>>,
     /// Whether the subcluster's rollouts have gates, so that the node has to keep a baseline of its traffic.
