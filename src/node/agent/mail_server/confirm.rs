@@ -22,7 +22,7 @@ use super::duravip;
 use super::loaded::PendingLoad;
 use super::reload::{self, own_reload_command};
 use super::services::{self, load_commands, with_services};
-use super::shell::{Cancellation, CommandFailure, ShellCommand, configured_command, has_succeeded};
+use super::shell::{CommandFailure, ShellCommand, configured_command, has_succeeded};
 use super::traffic::around_reload;
 use crate::assignment::is_trial_withdrawn;
 use crate::drift::record_installed_edits;
@@ -181,7 +181,7 @@ impl<'a> MailServer<'a> {
 
         let refresh_version = || {
             // If this fails, the version that was recorded earlier applies.
-            let _ = self.ask_version(IDENTIFICATION_TIMEOUT, |_| false);
+            let _ = self.ask_version(IDENTIFICATION_TIMEOUT);
         };
         let result =
             command.run(|output| console::record_reload(self.context, output, refresh_version));
@@ -198,7 +198,7 @@ impl<'a> MailServer<'a> {
 
     /// Runs the health check once.
     pub fn check_health(&self) -> Result<(), Box<NodeFailure>> {
-        self.check_health_within(HEALTH_TIMEOUT, |_| false)
+        self.check_health_within(HEALTH_TIMEOUT)
     }
 
     /// After a load, checks the health and runs the SMTP probe until [`Probation`] reaches a verdict. An undo, an abort
@@ -252,7 +252,7 @@ impl<'a> MailServer<'a> {
         baseline: Option<&ProbeBaseline>,
         has_waited: bool,
     ) -> HealthCheck {
-        let health = || match self.check_health_within(time_limit, is_trial_withdrawn) {
+        let health = || match self.check_health_within(time_limit) {
             Ok(()) => HealthCheck::Passed,
             Err(failure) => HealthCheck::Failed(failure),
         };
@@ -271,56 +271,40 @@ impl<'a> MailServer<'a> {
     }
 
     /// Runs `ECCFG_HEALTH`, or else the console's `version`, and records the time of the check.
-    fn check_health_within(
-        &self,
-        time_limit: Duration,
-        is_cancelled: Cancellation,
-    ) -> Result<(), Box<NodeFailure>> {
+    fn check_health_within(&self, time_limit: Duration) -> Result<(), Box<NodeFailure>> {
         if let Err(error) = stamp_health_check(self.context) {
             tracing::debug!("{error}");
         }
         let result = match &self.health {
-            Some(line) => self.run_health_command(line, time_limit, is_cancelled),
+            Some(line) => self.run_health_command(line, time_limit),
             None => {
                 // Otherwise the drift that a removed health command has printed would be reported forever.
                 record_installed_edits(self.context, b"");
-                self.ask_version(time_limit, is_cancelled)
+                self.ask_version(time_limit)
             }
         };
         result.map_err(|failure| failure.at_stage(FailureStage::Health))
     }
 
     /// Runs the site's own health check, and records any drift that it prints.
-    fn run_health_command(
-        &self,
-        line: &str,
-        time_limit: Duration,
-        is_cancelled: Cancellation,
-    ) -> Result<(), CommandFailure> {
+    fn run_health_command(&self, line: &str, time_limit: Duration) -> Result<(), CommandFailure> {
         let command = ShellCommand::new(self.context, HEALTH_VARIABLE, line);
-        let output = ShellCommand { time_limit, is_cancelled, ..command }.run(has_succeeded)?;
+        let output = ShellCommand { time_limit, ends_with_trial: self.has_loaded.get(), ..command }
+            .run(has_succeeded)?;
         record_installed_edits(self.context, &output.stdout);
         // Only the console can tell the cluster manager from a mail server, so it is asked if that is unknown or
         // after a load. Its response does not affect the health.
         if console::known_product(self.context).is_none() || self.has_loaded.get() {
-            let _ = self.ask_version(IDENTIFICATION_TIMEOUT, |_| false);
+            let _ = self.ask_version(IDENTIFICATION_TIMEOUT);
         }
         Ok(())
     }
 
     /// Sends `version` to the console, and records the response. Succeeds if no console is installed.
-    fn ask_version(
-        &self,
-        time_limit: Duration,
-        is_cancelled: Cancellation,
-    ) -> Result<(), CommandFailure> {
+    fn ask_version(&self, time_limit: Duration) -> Result<(), CommandFailure> {
         let Some(line) = &self.version else { return Ok(()) };
-        let command = ShellCommand {
-            time_limit,
-            is_cancelled,
-            ..ShellCommand::new(self.context, CONSOLE_PROGRAM, line)
-        };
-        command
+        let command = ShellCommand::new(self.context, CONSOLE_PROGRAM, line);
+        ShellCommand { time_limit, ends_with_trial: self.has_loaded.get(), ..command }
             .run(|output| has_succeeded(output) && console::record_version(self.context, output))
             .map(drop)
     }

@@ -22,13 +22,14 @@ use nix::unistd::{Pid, setsid};
 use rustix::fs::{MemfdFlags, memfd_create};
 
 use super::services::command_name;
+use crate::assignment::is_trial_withdrawn;
 use crate::redaction::redactor;
 use crate::{Context, Error};
 
 /// A command that runs longer is killed, along with its process group.
 const TIMEOUT: Duration = Duration::from_secs(120);
-/// How often a running command is tested for [`ShellCommand::is_cancelled`].
-const CANCEL_INTERVAL: Duration = Duration::from_secs(2);
+/// How often a server is polled for [`ShellCommand::ends_with_trial`].
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Absolute, so that the child's `PATH` cannot choose it.
 const SHELL: &str = "/bin/sh";
@@ -44,9 +45,6 @@ pub fn has_program(context: Context<'_>, name: &str) -> bool {
         && env::split_paths(&context.search_path()).any(|directory| directory.join(name).exists())
 }
 
-/// Whether the result of a running command no longer matters.
-pub type Cancellation = fn(Context<'_>) -> bool;
-
 /// A command line for `sh`.
 pub struct ShellCommand<'a> {
     pub(crate) context: Context<'a>,
@@ -57,8 +55,8 @@ pub struct ShellCommand<'a> {
     /// An extra environment variable for the command.
     pub(crate) variable: Option<(&'a str, &'a Path)>,
     pub(crate) time_limit: Duration,
-    /// Ends the command before `time_limit`, with the same result.
-    pub(crate) is_cancelled: Cancellation,
+    /// Whether the command times out as soon as the release on trial is stopped or undone.
+    pub(crate) ends_with_trial: bool,
 }
 
 /// A command that failed, timed out or could not be started.
@@ -120,7 +118,7 @@ impl<'a> ShellCommand<'a> {
             input: b"",
             variable: None,
             time_limit: TIMEOUT,
-            is_cancelled: |_| false,
+            ends_with_trial: false,
         }
     }
 
@@ -171,10 +169,12 @@ impl<'a> ShellCommand<'a> {
         let start = Instant::now();
         loop {
             let remaining = self.time_limit.saturating_sub(start.elapsed());
-            if let Ok(status) = exit.recv_timeout(remaining.min(CANCEL_INTERVAL)) {
+            if let Ok(status) = exit.recv_timeout(remaining.min(POLL_INTERVAL)) {
                 return Ok(status);
             }
-            if remaining <= CANCEL_INTERVAL || (self.is_cancelled)(self.context) {
+            if remaining <= POLL_INTERVAL
+                || (self.ends_with_trial && is_trial_withdrawn(self.context))
+            {
                 return Err(CommandFailureCause::TimedOut(self.time_limit.min(start.elapsed())));
             }
         }

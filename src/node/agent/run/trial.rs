@@ -222,9 +222,10 @@ impl Run<'_> {
             || self.working_copy.own_checkout().is_placeholder(current.release.own.commit.into());
         let may_hide = is_leaving || (is_new_node && self.update.mode.retries_rejected);
         let before = current.release.id();
-        let has_samples =
-            self.working_copy.is_untouched_templates(&commits_of(self.working_copy, before))?;
-        let before = Some(before).filter(|_| !has_samples);
+        // Neither the samples nor commits that are lost say where the mail server listens.
+        let samples =
+            self.working_copy.is_untouched_templates(&commits_of(self.working_copy, before));
+        let before = matches!(samples, Ok(false)).then_some(before);
         let mut baseline =
             take_baseline(context, self.working_copy, &rules, before, tree.release.id(), may_hide)?;
         // The site may trust the node's network, although a distribution's default does not.
