@@ -39,6 +39,23 @@ class RollingUpgrade:
                 else:
                     machine.upgrade(binaries)
         until("the cluster has the newest format that all members support", self._has_common_format)
+        if self.site.safe_defaults_since == math.inf:
+            self._require_rejection_of_new_setting()
+
+    def _require_rejection_of_new_setting(self) -> None:
+        """The member that is still old would ignore the whole file."""
+        member = self.site.members[0]
+
+        def attempt() -> bool:
+            head = self.site.get("read", member, "/subclusters/global?consistent")
+            change = {"action": "write", "path": "ecconfigd.conf", "content": "probe { revert = no }\n"}
+            body = {"expected_revision": head and head["revision"], "message": "Use a new setting", "changes": [change]}
+            request = head and self.site.api(self.site.begin("settings"), member, "POST", "/subclusters/global/commits", body)
+            if request and request.is_ok:
+                raise RuntimeError(f"{request} was accepted before the format was raised")
+            return bool(request) and "needs cluster format 2" in str(request.response)
+
+        until("a new setting is rejected", attempt)
 
     def _has_common_format(self):
         listing = self.site.get("read", self.site.members[0], "/members")
