@@ -69,7 +69,7 @@ impl Site {
     }
 
     fn status(&self) -> serde_json::Value {
-        checked_json("rollout", &self.nodes[0].ok("rollout --format json"))
+        checked_json("eccfg rollout status", &self.nodes[0].ok("rollout status --format json"))
     }
 }
 

@@ -343,7 +343,9 @@ fn aborted_change_can_be_retried() {
     site.pull(0);
     let printed = text(&site.nodes[1].run("rollout pause 3"));
     assert!(printed.contains("is paused in wave 2 of 2"), "{printed}");
-    assert!(printed.contains("will still load it\n  mta2, mta3\n"), "{printed}");
+    assert!(printed.contains("updating  2 pending: mta2, mta3\n"), "{printed}");
+    site.pull(1);
+    assert_eq!(site.files()[1], "first", "the pause holds a node that has not fetched it");
     assert!(site.nodes[1].ok("rollout abort").contains("aborted by admin"));
     site.pull_all();
     assert_eq!(site.files(), ["first"; 3], "the committing node reverts too");
@@ -500,7 +502,7 @@ fn wait_without_waves_reports_what_the_nodes_run() {
     site.clone.push_file("a.conf", "bad\n");
     site.pull(0);
     site.nodes[1].ok("pull");
-    assert!(site.nodes[1].fails(1, "rollout wait").contains("failed on 1 of 2 nodes\n  mta1\n"));
+    assert!(site.nodes[1].fails(13, "rollout wait").contains("on 1 of 2 nodes\n  failed: mta1\n"));
 }
 
 #[test]
@@ -516,8 +518,11 @@ fn commit_with_wait_reloads_this_node_and_fails_on_a_conflict_elsewhere() {
     assert!(printed.contains("waiting for mta1, mta3 to load the release"), "{printed}");
     assert_eq!(std::fs::read_to_string(loaded).unwrap(), "second\n");
     site.pull(0);
-    let printed = site.nodes[1].fails(1, "commit --wait --timeout 10 -m Again");
-    assert!(printed.contains("failed on 1 of 3 nodes\n  mta1\n"), "{printed}");
+    let printed = site.nodes[1].fails(13, "commit --wait --timeout 10 -m Again");
+    assert!(
+        printed.contains("on 2 of 3 nodes\n  failed: mta1\n  not updated: mta3\n"),
+        "{printed}"
+    );
 }
 
 #[test]

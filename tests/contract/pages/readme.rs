@@ -18,7 +18,7 @@ const TUTORIAL: &str = include_str!("../../../docs/tutorial.md");
 
 #[test]
 fn the_tour_works_as_printed() {
-    let screen = run_page(&format!("{README}```sh\ncat ../mta2.log\nkill $(jobs -p)\n```"));
+    let screen = run_page(&format!("{README}```sh\ncat ../mta1.log\nkill $(jobs -p)\n```"));
     assert!(
         screen.contains("Rollout of revision 2 with global revision 2 is complete"),
         "{screen}"
@@ -30,8 +30,8 @@ fn the_tour_works_as_printed() {
 #[test]
 fn the_tutorial_works_as_printed() {
     let screen = run_page(TUTORIAL);
-    assert!(screen.contains("Wave 1 (first): mta1"), "{screen}");
-    assert!(screen.contains("mta2  default     3 of 4"), "{screen}");
+    assert!(screen.contains("Wave 1 (first): mta2"), "{screen}");
+    assert!(screen.contains("mta1  default     3 of 4"), "{screen}");
     assert!(screen.contains("The token was revoked"), "{screen}");
 }
 

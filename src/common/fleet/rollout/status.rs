@@ -299,6 +299,7 @@ fn wave_statuses(tally: &Tally<'_>, waiting: Option<WaitReason>) -> Vec<WaveStat
     let Tally { input, name, state, rollout, .. } = *tally;
     let is_any = |condition: fn(&NodeProgress<'_>) -> bool| tally.voters().any(condition);
     let current = if is_any(|node| node.progress == Progress::Updating)
+        || is_any(|node| node.progress == Progress::Pending && node.wave.is_some())
         || !is_any(|node| node.runs_candidate())
     {
         WaveState::Updating
