@@ -119,6 +119,20 @@ fn open_relay_is_reverted_without_a_stanza() {
 }
 
 #[test]
+fn accepted_change_passes_the_probe_that_has_stopped_it() {
+    let site = Site::new("rollout { bake = 0 }");
+    assert!(site.update("250 551", &[]).0);
+    assert!(!site.update("250 551 OPEN", &[]).0);
+    let hint = "run `eccfg rollout retry --accept --subcluster default`";
+    assert!(site.node.ok("rollout").contains(hint));
+
+    site.node.ok("rollout retry --accept");
+    assert!(site.eccfg(&["pull"]).output().unwrap().status.success());
+    assert_eq!(site.loaded(), "250 551 OPEN");
+    assert!(site.node.ok("audit").contains("accepting its effect on mail"));
+}
+
+#[test]
 fn undo_to_files_that_have_never_run_must_not_open_a_relay() {
     let site = Site::new("");
     let _peer = HealthyPeer::of(&site.server);

@@ -176,6 +176,20 @@ fn restart_is_reported_until_the_mail_server_has_restarted() {
 }
 
 #[test]
+fn wait_fails_only_for_the_change_that_needs_the_restart() {
+    let _alone = MAIL_SERVERS.lock();
+    let (server, _, machine) = site();
+    server.git().clone_of("global").push_file("ecconfigd.conf", "rollout { bake = 0 }");
+    machine.ok("pull");
+    machine.write(ROOT, with_spool(&machine, "/new"));
+    let printed = machine.fails(13, "commit --wait -m Spool");
+    assert!(printed.contains("needs a restart: "), "{printed}");
+
+    machine.write("default/common.conf", "# Unrelated\n");
+    assert!(machine.ok("commit --wait -m Comment").contains("is complete (1 of 1 nodes)"));
+}
+
+#[test]
 fn new_node_directory_needs_no_restart_of_another_mail_server() {
     let server = Server::start();
     Machine::of(&server).ok("subcluster create --no-templates postfix");

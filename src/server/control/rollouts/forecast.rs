@@ -205,6 +205,11 @@ impl Question<'_> {
     ) -> Option<SubclusterForecast> {
         let Self { name, released, newest, .. } = *self;
         let zones = &time_zones(settings);
+        // Only the default plan depends on the nodes, and collecting their reports can take a second.
+        let nodes = &match settings.rollout.of(name).waves {
+            Some(_) => NodeTable::default(),
+            None => one_mail_server(app, name, now),
+        };
         let input = PlannerInput {
             now,
             is_clock_confirmed: false,
@@ -218,7 +223,7 @@ impl Question<'_> {
             settings,
             has_safe_defaults: has_safe_defaults(app),
             zones,
-            nodes: &one_mail_server(app, name, now),
+            nodes,
             has_asked_all_members: false,
             has_heard_all_members: true,
             keys: &BTreeMap::new(),
