@@ -110,7 +110,7 @@ mod tests {
     fn help_page_is_plain_text_with_a_valid_example() {
         Settings::parse(INTRODUCTION.split("\n\n").nth(1).unwrap().as_bytes()).unwrap();
         let page = help_page();
-        assert!(page.contains("\n  bake = 0s to 1d [default: 5m]\n"), "{page}");
+        assert!(page.contains("\n  bake = 0s to 1d [default: 30s, or 5m with waves]\n"), "{page}");
         assert!(page.lines().all(|line| line.len() <= WIDTH && !line.contains(".md")), "{page}");
     }
 }
