@@ -1,8 +1,11 @@
 //! A command acts only on what its user has seen, and no terminal is no consent.
 
+use std::fs;
+
 use serde_json::json;
 
 use crate::fixture::approvals::{SECOND, propose, site};
+use crate::fixture::backup::backup;
 use crate::fixture::machine::Machine;
 use crate::fixture::{Server, eventually, fails, succeeds, text};
 
@@ -81,6 +84,28 @@ fn proposal_carries_only_the_risks_that_its_author_saw() {
     let name = &propose(&node, "commit --yes -m Suspend")[0];
     let printed = succeeds(node.run(&node.reviewed(&format!("{SECOND} approve {name}"))));
     assert!(printed.contains("allow=blocked-mail") && printed.contains("Committed revision 4"));
+}
+
+#[test]
+fn change_is_marked_for_the_gates_if_it_acknowledges_blocked_or_lost_mail() {
+    let server = Server::start();
+    let clone = server.git().clone_of("default");
+    for (number, (content, option, marked)) in [
+        ("Max_Retrys = 5\n", "allow=all", 0),
+        (SUSPENSION, "allow=all", 1),
+        ("# eccfg: allow lost-mail\nBlackhole = true\n", "allow=no-listener", 2),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        clone.write(COMMON, content);
+        clone.commit("Change");
+        succeeds(clone.git(&["push", "-o", option]));
+        // Only a backup shows the records of the changes.
+        let archive = fs::read(backup(&server, &format!("{number}.tar"))).unwrap();
+        let count = String::from_utf8_lossy(&archive).matches("expects_worse_mail").count();
+        assert_eq!(count, marked, "{content}");
+    }
 }
 
 #[test]

@@ -232,7 +232,7 @@ fn removing_an_included_file_is_a_risk() {
     assert!(stderr.contains("Committed revision 3."), "{stderr}");
     fs::remove_file(clone.path.join("default/own.conf")).unwrap();
     clone.commit("Remove the local file");
-    let stderr = text(&clone.git(&["push"]));
+    let stderr = fails(clone.git(&["push"]));
     assert!(
         stderr.contains("default/ecelerity.conf:2:9") && !stderr.contains("shared.conf"),
         "{stderr}"

@@ -39,6 +39,7 @@ use crate::limits::{
 use crate::login::{AccountStore, Logins};
 use crate::members::MemberListWatch;
 use crate::node_reports::NodeReports;
+use crate::push::has_newest_files;
 use crate::rollouts::PlannerLink;
 use crate::saved_files::SaveQueue;
 use crate::secrets::SecretReads;
@@ -150,12 +151,14 @@ impl ClusterFacts for App {
         Some(crate::rollouts::state_of(self, subcluster)?.released())
     }
 
-    fn was_stable(&self, subcluster: &str, commit: Id) -> bool {
+    fn was_stable(&self, subcluster: &str, commit: Id, other_half: Option<&str>) -> bool {
         crate::rollouts::reached_by(self, subcluster).iter().all(|reached| {
-            crate::rollouts::state_of(self, reached).is_some_and(|state| {
-                let mut releases =
-                    state.history.iter().map(|record| record.base).chain([state.stable]);
-                releases.any(|release| release.half(subcluster).commit == commit)
+            let other = if subcluster == GLOBAL { reached } else { GLOBAL };
+            let Some(state) = crate::rollouts::state_of(self, reached) else { return false };
+            let releases = state.history.iter().map(|record| record.base).chain([state.stable]);
+            releases.filter(|release| release.half(subcluster).commit == commit).any(|release| {
+                other_half == Some(other)
+                    || has_newest_files(self, other, release.half(other).revision).unwrap_or(false)
             })
         })
     }

@@ -448,32 +448,34 @@ impl LiveChange<'_> {
 
     /// Whether errors and risks are ignored. A rollback may be urgent and must not be blocked.
     fn is_exempt(&self) -> Result<bool, Error> {
-        // The errors in `global` may come from the subcluster's half, so an unchanged `global` must not excuse them.
-        if self.is_global()
-            && let Some(own) = self.other_half
-            && !self.is_rollback(own.subcluster, own.repository, own.new)?
-        {
-            return Ok(false);
-        }
-        self.is_rollback(self.subcluster, self.repository, self.new)
+        let Self { subcluster, repository, old, new, .. } = *self;
+        let this = OtherHalf { subcluster, repository, old, new };
+        // The problems of one half may come from the other.
+        Ok(match self.other_half {
+            Some(other) => {
+                self.is_rollback(this, Some(other))? && self.is_rollback(other, Some(this))?
+            }
+            None => self.is_rollback(this, None)?,
+        })
     }
 
-    /// Whether the tree of `new` is identical to that of a revision that has been stable. Any other revision may never
-    /// have been validated, such as one in the middle of a push, or may have failed.
+    /// Whether the new tree of `half` is identical to that of a revision that has been stable. Any other revision may
+    /// have failed, or may never have been validated, such as one in the middle of a push.
     fn is_rollback(
         &self,
-        subcluster: &Subcluster,
-        repository: &Repository,
-        new: Id,
+        half: OtherHalf<'_>,
+        other: Option<OtherHalf<'_>>,
     ) -> Result<bool, Error> {
+        let OtherHalf { subcluster, repository, new, .. } = half;
         let name = subcluster.name().as_str();
+        let other = other.map(|other| other.subcluster.name().as_str());
         let cluster = self.with_safe_defaults();
         let tree = RevisionTree::of(repository, new)?.tree;
         let newest = subcluster.snapshot().head.map_or(0, |head| head.revision);
         let earlier = (1..=newest).rev().take(MAX_ROLLBACK_SEARCH);
         for commit in earlier.map_while(|number| subcluster.revision_commit(number)) {
             if Some(repository.find_commit(commit)?.tree_id()) == tree
-                && cluster.is_none_or(|cluster| cluster.was_stable(name, commit.into()))
+                && cluster.is_none_or(|cluster| cluster.was_stable(name, commit.into(), other))
             {
                 return Ok(true);
             }

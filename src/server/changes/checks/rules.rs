@@ -31,8 +31,9 @@ pub trait ClusterFacts: Sync {
     /// The release that all nodes of a subcluster are assigned. For `global`, its revision that is stable everywhere.
     fn released(&self, subcluster: &str) -> Option<Release>;
 
-    /// Whether a revision is known to have been stable, which one of `global` has to be in every subcluster.
-    fn was_stable(&self, subcluster: &str, commit: Id) -> bool;
+    /// Whether a revision is known to have been stable together with the files that the other repository has now, unless
+    /// `other_half` names that one. A revision of `global` has to have been so in every subcluster. Blocks.
+    fn was_stable(&self, subcluster: &str, commit: Id, other_half: Option<&str>) -> bool;
 
     /// See [`ecconfigd_state::State::has_safe_defaults`].
     fn has_safe_defaults(&self) -> bool;
@@ -134,7 +135,7 @@ mod tests {
             None
         }
 
-        fn was_stable(&self, _: &str, _: Id) -> bool {
+        fn was_stable(&self, _: &str, _: Id, _: Option<&str>) -> bool {
             false
         }
 

@@ -28,7 +28,7 @@ pub(crate) use self::options::checked_reason;
 use self::report::{CommandOutcome, hint_lines, result};
 pub(crate) use self::submit::{ChangeOrigin, NewChange, PartUpdates, submit_step};
 pub use self::undo::{default_undo, undo_by_id};
-pub(crate) use self::undo::{is_still_urgent, select};
+pub(crate) use self::undo::{has_newest_files, is_still_urgent, select};
 use crate::app::App;
 use crate::caller::Caller;
 use crate::error::Error;

@@ -234,6 +234,11 @@ fn changed_files(app: &App, name: &str, from: u64, to: u64) -> Result<Vec<String
     Ok(paths)
 }
 
+/// Whether a revision has the same files for the mail servers as the newest one. Blocks.
+pub(crate) fn has_newest_files(app: &App, name: &str, revision: u64) -> Result<bool, Error> {
+    Ok(changed_files(app, name, revision, app.store.get(name)?.head()?.revision)?.is_empty())
+}
+
 /// A warning if the undo leaves files of a rollout that was stopped or undone, and that have never been stable without
 /// the selected changes. Those may be their fix, also from the other repository. Blocks.
 pub(super) fn returns_to_stopped(

@@ -100,7 +100,12 @@ class Operator:
         return self.site.api(request, self.author.member(), *arguments)
 
     def _command(self, name):
-        return self._eccfg(self._begin(name), "rollout", name, "--subcluster", self.subcluster)
+        revisions = []
+        if name == "promote":
+            status = self.author.get(f"/subclusters/{self.subcluster}/rollout")
+            target = status.get("queued") or status["release"]
+            revisions = [target["own"]["revision"], "--global-revision", target["global"]["revision"]]
+        return self._eccfg(self._begin(name), "rollout", name, "--subcluster", self.subcluster, *revisions)
 
     def _pull(self, kind, node, *options):
         """Even a pull that fails may have had the mail server load the files."""

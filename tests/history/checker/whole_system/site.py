@@ -75,8 +75,8 @@ class Site:
         hosts.create_for_nodes(len(self.nodes), len(self.members))
         for subcluster in SUBCLUSTERS:
             require(self.api(self.begin("setup"), first, "PUT", f"/subclusters/{subcluster}"))
-            # No node loads the untouched templates, so it would have nothing to revert to.
-            change = {"action": "write", "path": "default/site.conf", "content": "# The site's own file.\n"}
+            # A node does not return to nothing but samples, so it would have nothing to revert to.
+            change = {"action": "write", "path": "default/common.conf", "content": "# The site's own file.\n"}
             body = {"expected_revision": 1, "message": "Add the site's files", "changes": [change]}
             require(self.api(self.begin("setup"), first, "POST", f"/subclusters/{subcluster}/commits", body))
         name, password = REVIEWER
