@@ -98,7 +98,7 @@ class Server:
         return json.loads(response.text) if response.status == 200 else {}
 
     def commit(self, subcluster, files, message="Change", author="admin", code=0):
-        """Pushes with git and returns the commit ID."""
+        """Pushes with git, acknowledging any risk, and returns the commit ID."""
         clone = Path(tempfile.mkdtemp(dir=self.root))
 
         def git(*args, code=0):
@@ -112,7 +112,7 @@ class Server:
             (clone / path).write_bytes(content.encode())
         git("add", "--all")
         git("commit", "--message", message)
-        git("push", code=code)
+        git("push", "--push-option=allow=all", code=code)
         return git("rev-parse", "HEAD").strip()
 
     def configure(self, settings, code=0):

@@ -41,7 +41,7 @@ def set_up(server):
 
 def propose(server, files, message="Raise the limit", options=()):
     """Proposes a change as netops, and returns the path of its page."""
-    body = {"expected_revision": 2, "message": message, "options": options,
+    body = {"expected_revision": 2, "message": message, "options": ["allow=all", *options],
             "changes": [{"action": "write", "path": path, "content": content} for path, content in files.items()]}
     response = run("curl", "--silent", "--noproxy", "*", "--cacert", server.certificate, "--user", "netops:secret",
                    "--header", "Content-Type: application/json", "--data-binary", "@-",
@@ -83,7 +83,7 @@ class Review(TestCase):
 
     def test_review_and_approval_take_two_clicks(self):
         changed = RAISED.replace("false", "true") + "Retry_Intervall = 600\n"
-        propose(self.server, {MAIN: changed}, options=["allow=open-relay,unknown-option"])
+        propose(self.server, {MAIN: changed})
         browser = self.browser().press("Review")
         self.assertRegex(browser.text, "(?s)2 risks.*open relay.*did you mean")
         self.assertRegex(browser.text, r"max_outbound_connections\s+6\s+10\s+default/ecelerity.conf:7")
