@@ -60,7 +60,8 @@ class Changes(TestCase):
 
     def test_preview_acknowledges_the_risks_that_it_shows(self):
         browser = self.browser.open("/console/edit?s=default&path=default/common.conf")
-        self.assertIn("stops all delivery", browser.fill(content="Suspend_Delivery = true\n", message="Suspend").press("Preview").text)
+        browser.fill(content="Suspend_Delivery = true\n", message="Suspend")
+        self.assertIn("stops all delivery", browser.press("Preview").text)
         self.assertIn("Revision 2 of default", browser.press("Commit").text)
 
     def test_edit_keeps_a_password_without_showing_it(self):
