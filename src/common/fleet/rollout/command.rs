@@ -134,7 +134,11 @@ pub(super) fn execute(
                 RolloutAction::Abort => {
                     stops::stop_rollout(&mut named, StopCause::Aborted { by: by.clone() });
                 }
-                RolloutAction::Promote => queue::start(&mut named, true, None),
+                RolloutAction::Promote => {
+                    // A promotion sends all pending changes, and not only the accepted ones.
+                    named.state.accepted = None;
+                    queue::start(&mut named, true, None);
+                }
                 RolloutAction::Retry if *accepts => {
                     if !named.state.stop().is_some_and(RolloutStop::can_be_accepted) {
                         return Err(CommandError::NothingToAccept);

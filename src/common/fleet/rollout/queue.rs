@@ -1,7 +1,8 @@
 //! When a rollout starts, is replaced, and ends.
 //!
 //! Each subcluster has one queue. A candidate is always its newest revision together with the newest revision of
-//! `global`. That is the only combination that was validated, and it cannot contain half of a change.
+//! `global`. That is the only combination that was validated, and it cannot contain half of a change. Only an accepted
+//! candidate can be older, and it was the newest when it first rolled out.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -56,6 +57,10 @@ pub(super) fn step(draft: &mut SubclusterDraft<'_>, timers: &mut Timers) -> bool
     let input = draft.input;
     let pending = draft.pending(draft.state.newest);
     apply_current_facts(draft, &pending);
+    if draft.state.accepted.is_some_and(|accepted| !is_subset(&draft.pending(accepted), &pending)) {
+        // One of its changes was taken back before its rollout could start.
+        draft.state.accepted = None;
+    }
     if pending.is_empty() {
         let was_idle = draft.state.stable == draft.state.newest && draft.state.rollout.is_none();
         draft.state.end_rollout(RolloutOutcome::Undone, input.now);
@@ -175,7 +180,7 @@ pub(super) fn next_rollout(
     let is_replaceable = |rollout: &Rollout| {
         // Waves would take a direct candidate away from most nodes again.
         let is_behind_direct = rollout.is_direct && has_waves;
-        let is_early = input.now <= rollout.replaceable_until;
+        let is_early = input.now <= rollout.replaceable_until && !rollout.is_accepted;
         rollout.current() == 0 && !is_behind_direct && (is_early || is_blocked)
     };
     let may_start = rollout.is_none_or(is_replaceable) && obstacle(input, name, state).is_none();
@@ -217,7 +222,7 @@ pub(super) fn obstacle(
     }
 }
 
-/// Makes the newest release the candidate. If that replaces a rollout, this one is only `replaceable_until` then.
+/// Makes the accepted or else the newest release the candidate. If that replaces a rollout, this one is only `replaceable_until` then.
 pub(super) fn start(
     draft: &mut SubclusterDraft<'_>,
     is_direct: bool,
@@ -225,7 +230,8 @@ pub(super) fn start(
 ) {
     let SubclusterDraft { input, name, .. } = *draft;
     let now = input.now;
-    let candidate = draft.state.newest;
+    let accepted = draft.state.accepted.take();
+    let candidate = accepted.unwrap_or(draft.state.newest);
     let exposed = exposed_nodes(draft);
     let released = draft.pending(draft.state.released());
     let mut new = draft.pending(candidate).to_vec();
@@ -241,13 +247,7 @@ pub(super) fn start(
     } else {
         !has_default_plan
     };
-    // Nobody has accepted the effect of a commit that has arrived since.
-    let accepted = draft.state.accepted.take();
-    let is_accepted = accepted
-        .is_some_and(|accepted| input.log.pending(name, accepted.id(), candidate.id()).is_empty());
-    let replaceable_for = if is_accepted {
-        Duration::ZERO
-    } else if has_default_plan {
+    let replaceable_for = if has_default_plan {
         Duration::from_secs(plan::bake(input.settings.rollout.of(name), false).into())
     } else {
         REPLACEABLE_FOR
@@ -255,7 +255,7 @@ pub(super) fn start(
     draft.state.rollout = Some(Rollout {
         candidate,
         is_direct,
-        is_accepted,
+        is_accepted: accepted.is_some(),
         started: now,
         replaceable_until: replaceable_until.unwrap_or(now.plus(replaceable_for)),
         plan,

@@ -85,6 +85,7 @@ fn stop(draft: &mut SubclusterDraft<'_>, base: Release, release: Release, cause:
 
 /// Gives a subcluster its copy of a stop, and ends its rollout if that has a stopped change.
 fn add(draft: &mut SubclusterDraft<'_>, stop: Stop) {
+    draft.state.accepted = None;
     let included = draft.state.candidate().map(|candidate| draft.pending(candidate));
     let is_included = |change: &PendingChange| included.iter().any(|all| change.is_among(all));
     let details = &stop.details;
@@ -160,7 +161,8 @@ fn release(state: &mut RolloutState, is_released: impl Fn(&PendingChange) -> boo
     state.stops.retain(|stop| !stop.changes.is_empty());
     let own = released.iter().filter_map(|change| change.own).min();
     let global = released.iter().filter_map(|change| change.global).min();
-    state.withdraw(own, global, [state.newest.own.revision, state.newest.global.revision]);
+    let next = state.accepted.unwrap_or(state.newest);
+    state.withdraw(own, global, [next.own.revision, next.global.revision]);
     if !released.is_empty() && state.stops.is_empty() {
         state.retries += 1;
     }
@@ -179,14 +181,23 @@ pub(super) fn retry(draft: &mut Draft<'_>, name: &str) {
     }
 }
 
-/// Like [`retry`]. Where the stop had an effect, the next rollout goes without the comparisons of the probe and the gates.
+/// Like [`retry`], but the stopped changes roll out by themselves, and without the comparisons of the probe and the gates.
+/// Commits that have arrived since follow with those comparisons, because nobody has seen their effect.
 pub(super) fn accept(draft: &mut Draft<'_>, name: &str) {
-    let retried = draft.states.get(name).map(stopped_ids).unwrap_or_default();
-    for state in draft.states.values_mut() {
-        if !stopped_ids(state).is_disjoint(&retried) {
-            state.accepted = Some(state.newest);
+    let stop = draft.states.get(name).and_then(|state| state.stops.first());
+    let stopped = stop.map(|stop| stop.changes.clone()).unwrap_or_default();
+    draft.for_each(|subcluster| {
+        let state = &*subcluster.state;
+        let own_stop = state.stop().filter(|stop| stop.subcluster == subcluster.name);
+        let mut releases = [state.newest].into_iter().chain(own_stop.map(|stop| stop.release));
+        let has_only_stopped = |release: &Release| {
+            let pending = subcluster.pending(*release);
+            !pending.is_empty() && pending.iter().all(|change| change.is_among(&stopped))
+        };
+        if let Some(release) = releases.find(has_only_stopped) {
+            subcluster.state.accepted = Some(release);
         }
-    }
+    });
     retry(draft, name);
 }
 

@@ -9,7 +9,7 @@
 use std::collections::BTreeSet;
 
 use ecconfigd_api::{
-    NodeHealth, NodeSample, RolloutOutcome, UpdateMethod, WaitReason, WaveVerdict,
+    AgentReport, NodeHealth, NodeSample, RolloutOutcome, UpdateMethod, WaitReason, WaveVerdict,
 };
 
 use super::gates::{self, GateAction};
@@ -172,14 +172,15 @@ fn has_mail_server(tally: &Tally<'_>) -> bool {
         || tally.input.has_unknown_nodes(tally.name, tally.state)
 }
 
-/// The mail server that a wave without a usable one takes in: preferably one whose failure would count, and that fetches
-/// at once.
+/// The mail server that a wave without a usable one takes in: preferably one whose failure would count, and that can load
+/// the candidate at once.
 fn next_witness<'a>(tally: &Tally<'a>) -> Option<&'a str> {
     let unreached = witnesses(tally).into_iter().filter(|node| node.wave.is_none());
     let usable = unreached.filter(|node| node.progress != Progress::Skipped);
     let best = usable.min_by_key(|node| {
         let drawbacks = node.report.map(|report| {
-            (!report.agent.stable_works, report.agent.updates != UpdateMethod::Watch)
+            let AgentReport { stable_works, health, updates, .. } = report.agent;
+            (!stable_works, health != NodeHealth::Healthy, updates != UpdateMethod::Watch)
         });
         (node.progress == Progress::Unhealthy, drawbacks)
     });

@@ -28,6 +28,7 @@ fn one_mail_server_goes_first_and_any_failure_stops() {
 fn first_node_reads_a_changed_file_and_can_give_a_quick_verdict() {
     check(&[
         "0 timer, commit a, = running updates 1211",
+        "0 failing, commit a, = running updates 1211",
         "0 untried, 1 unhealthy, 2 manager, commit a, = running updates 1112",
         "hold 0, 1 manual, 2 forged, commit a, = running updates 1112",
     ]);
@@ -193,9 +194,16 @@ fn acceptance_covers_one_rollout_of_the_changes_that_were_seen() {
         ("accept", true),
         ("retry", false),
         ("accept, abort, retry", false),
+        ("set freeze = yes, accept, abort, retry, set freeze = no", false),
         ("accept, wait 1, commit b", true),
         ("set freeze = yes, accept, set freeze = no", true),
-        ("set freeze = yes, accept, commit b, set freeze = no", false),
+        ("set freeze = yes, accept, commit b, set freeze = no, = running updates 2111", true),
+        ("commit b, accept, = running updates 2111", true),
+        ("commit b, accept, 0123 confirmed, = running updates 3222", false),
+        (
+            "set freeze = yes, commit b, accept, commit a, set freeze = no, = running updates 4111",
+            false,
+        ),
     ] {
         let mut site = Site::with_defaults("", 4);
         site.run("commit a");
@@ -207,6 +215,16 @@ fn acceptance_covers_one_rollout_of_the_changes_that_were_seen() {
         report_harm(&mut site);
         assert_eq!(site.states["west"].stop().is_none(), is_accepted, "{script}");
     }
+}
+
+#[test]
+fn accepted_release_is_a_way_back_from_the_commit_behind_it() {
+    let mut site = Site::with_defaults("", 4);
+    site.run("commit a");
+    report_harm(&mut site);
+    site.run("0123 confirmed, commit b, accept, 0123 confirmed, = running updates 3222");
+    let assignment = site.assignment(&site.west[0]);
+    assert!(!assignment.is_withdrawn(assignment.stable));
 }
 
 #[test]

@@ -264,6 +264,7 @@ impl Site {
                     (handled.obstacle, agent.loaded) = (Some(Obstacle::Blocked), Some(stable.id()))
                 }
                 "unhealthy" => agent.health = NodeHealth::Unhealthy,
+                "failing" => agent.health = NodeHealth::Unknown,
                 "untried" => agent.stable_works = false,
                 "manager" => agent = agent.of_manager(),
                 "timer" => agent.updates = UpdateMethod::Timer,

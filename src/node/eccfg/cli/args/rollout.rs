@@ -70,8 +70,8 @@ pub enum RolloutCommand {
     Retry {
         #[command(flatten)]
         target: RolloutTarget,
-        /// Accept the effect on mail for which the SMTP probe or a gate has stopped the rollout. In this one rollout,
-        /// both only report.
+        /// Accept the effect on mail for which the SMTP probe or a gate has stopped the rollout. The stopped
+        /// changes roll out by themselves while both only report, and later commits follow as usual.
         #[arg(long)]
         accept: bool,
     },
