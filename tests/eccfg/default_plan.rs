@@ -12,7 +12,7 @@ use crate::fixture::{Clone, Options, Server, checked_json, eventually, succeeds,
 /// Three mail servers without timers. Each records the content of `a.conf` that it loads, rejects the word `bad`, and
 /// hangs with the word `fatal`.
 struct Site {
-    _server: Server,
+    server: Server,
     clone: Clone,
     nodes: Vec<Machine>,
 }
@@ -29,7 +29,7 @@ impl Site {
         let settings = format!("rollout {{ bake = {bake} }}\nnodes {{ confirm = 30 }}\n");
         server.git().clone_of("global").push_file("ecconfigd.conf", settings);
         let nodes = (1..4).map(|number| Machine::named(&server, &format!("mta{number}"))).collect();
-        let site = Self { _server: server, clone, nodes };
+        let site = Self { server, clone, nodes };
         (0..3).for_each(|node| {
             _ = succeeds(site.start(node, "pull --auto").wait_with_output().unwrap())
         });
@@ -100,6 +100,27 @@ fn node_that_goes_silent_in_its_trial_is_not_taken_for_one_that_was_down() {
     let [until, started] =
         [&status["waiting"]["until"], &status["started"]].map(|time| time.as_u64().unwrap());
     assert!(until - started >= 120, "{status}");
+}
+
+#[test]
+fn second_failure_in_one_update_stops_the_rollout_before_the_revert() {
+    let site = Site::new(600);
+    site.clone.push_file("a.conf", "leak\n");
+    succeeds(site.start(1, "pull --now").wait_with_output().unwrap());
+    site.clone.push_file("a.conf", "leak and more\n");
+    let settings = "rollout { bake = 600 } nodes { confirm = 2 }";
+    site.server.git().clone_of("global").push_file("ecconfigd.conf", settings);
+
+    // Both releases are now unhealthy. After the second, the checks hang, so the update cannot report at its end.
+    let health = format!(
+        "cd '{}'; if grep -q more loaded && ! tail -n 1 loaded | grep -q more; then kill -STOP $PPID; fi; ! tail -n 1 loaded | grep leak",
+        site.nodes[1].root.display()
+    );
+    let mut pull = site.command(1, "pull --auto");
+    let mut pull = Watch::of(&site.nodes[1], pull.env("ECCFG_HEALTH", health));
+    eventually("the rollout stops", || site.status()["state"] == "stopped");
+    pull.stop(Signal::SIGKILL);
+    assert_eq!(site.count_loads("more"), 1);
 }
 
 #[test]

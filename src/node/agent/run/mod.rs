@@ -410,9 +410,9 @@ impl Run<'_> {
         record_failure(&mut self.state, None);
         if self.events.rejected.is_some() {
             self.events.load_failure = Some(Box::new(failure));
-            return;
+        } else {
+            self.events.rejected = Some((tree, failure));
         }
-        self.events.rejected = Some((tree, failure));
 
         // Reported before the revert, because it can stop the rollout. That does not wait long for a server, and not
         // at all in a run without one.
