@@ -138,10 +138,12 @@ impl NodeMemory {
         let is_stable = |tree: NodeTree| tree.release == self.assignment.stable && !tree.is_foreign;
         let mut passed = self.snapshots().map(|(tree, _)| tree).chain(self.last_stable);
         let has_worked = passed.any(|tree| is_stable(tree) && !self.is_rejected(tree));
-        let has_failed = self
-            .strikes
-            .iter()
-            .any(|strike| is_stable(strike.tree) && strike.level >= StrikeLevel::Rejected);
+        // An earlier release counts too: the node may have given up because of it, without trying the stable one.
+        let has_failed = self.strikes.iter().any(|strike| {
+            strike.level >= StrikeLevel::Rejected
+                && !strike.tree.is_foreign
+                && self.assignment.stable.contains(strike.tree.release)
+        });
         has_worked || (!self.has_confirmed() && !has_failed)
     }
 }

@@ -2,7 +2,8 @@
 
 use ecconfigd_api::{AssignedSettings, Assignment, Obstacle, UpdateMethod};
 use ecconfigd_fleet::node::{
-    AssignedFiles, BuildAbility, MailServerControl, NodeAction, NodeFacts, NodeTree, TrialOutcome,
+    AssignedFiles, BuildAbility, MailServerControl, NodeAction, NodeFacts, NodeMemory, NodeTree,
+    TrialOutcome,
 };
 
 use crate::agent::{Orders, World};
@@ -92,6 +93,18 @@ fn restart_passes_but_a_crash_or_a_crash_loop_reverts() {
     ] {
         assert_eq!(Node::watching().checks(checks), expected, "{checks}");
     }
+}
+
+#[test]
+fn failure_from_before_the_stable_release_is_no_evidence_against_a_later_one() {
+    let first = Files::of(0).tree();
+    let mut memory = NodeMemory::new("default", first);
+    let orders = Orders { assigned: 2, stable: 1, ..Orders::default() };
+    let earlier = Orders::default();
+    memory.receive("default", earlier.assignment(), earlier.files());
+    memory.reject(first);
+    memory.receive("default", orders.assignment(), orders.files());
+    assert!(!memory.report(first.release.id(), true, false, UpdateMethod::Watch).stable_works);
 }
 
 #[test]
