@@ -135,8 +135,9 @@ pub(super) fn execute(
                     stops::stop_rollout(&mut named, StopCause::Aborted { by: by.clone() });
                 }
                 RolloutAction::Promote => {
-                    // A promotion sends all pending changes, and not only the accepted ones.
+                    // A promotion sends all pending changes at once.
                     named.state.accepted = None;
+                    named.state.carried_pause = None;
                     queue::start(&mut named, true, None);
                 }
                 RolloutAction::Retry if *accepts => {

@@ -42,6 +42,10 @@ pub fn outlook(input: &PlannerInput<'_>, name: &str, is_blocked: bool) -> Option
     let draft = draft.subcluster(name)?;
     let state = &*draft.state;
     let paused_by = state.rollout.as_ref().and_then(|rollout| rollout.paused_by.clone());
+    // That rollout would start paused.
+    if let Some(pause) = &state.carried_pause {
+        return Some(Outlook::Paused(pause.by.clone()));
+    }
     let pending = draft.pending(state.newest);
     let next = queue::next_rollout(&draft, &pending, is_blocked);
     let is_urgent = queue::is_urgent(&pending, &draft.pending(state.released()));

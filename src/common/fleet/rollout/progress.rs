@@ -180,7 +180,9 @@ fn observe<'a>(
             wave,
             progress,
             // Nodes do not report their fetch in a direct rollout, where silence is no failure.
-            has_fetched: rollout.is_direct || may_have_fetched(input, name, state, report),
+            has_fetched: rollout.is_direct
+                || is_recorded(input, rollout, report)
+                || may_have_fetched(input, name, state, report),
             deadline: None,
             is_mail_server: report.agent.has_mail_server && input.can_count(report),
         }
@@ -204,6 +206,12 @@ fn observe<'a>(
             is_mail_server: true,
         });
     reported.chain(missing).collect()
+}
+
+/// Whether an earlier leader has seen the node fetch the candidate. A server that crashes loses its latest reports.
+fn is_recorded(input: &PlannerInput<'_>, rollout: &Rollout, report: &NodeObservation) -> bool {
+    report.seen < input.leading_since
+        && rollout.waves.iter().any(|wave| wave.nodes.names.contains(&report.node))
 }
 
 /// See [`NodeProgress::has_fetched`]. A candidate that has since been replaced counts too, because it may be why the node

@@ -14,7 +14,7 @@ use super::change::{self, CommittedChange, PendingChange};
 use super::plan::Wave;
 use super::planner::{PlannerInput, RolloutEvent, SubclusterDraft};
 use super::progress::{Tally, Timers};
-use super::state::{Rollout, RolloutState};
+use super::state::{CarriedPause, PAUSED_BY_GATES, Rollout, RolloutState};
 use super::waves::{self, WaveDecision};
 use super::{plan, stops, windows};
 
@@ -57,10 +57,7 @@ pub(super) fn step(draft: &mut SubclusterDraft<'_>, timers: &mut Timers) -> bool
     let input = draft.input;
     let pending = draft.pending(draft.state.newest);
     apply_current_facts(draft, &pending);
-    if draft.state.accepted.is_some_and(|accepted| !is_subset(&draft.pending(accepted), &pending)) {
-        // One of its changes was taken back before its rollout could start.
-        draft.state.accepted = None;
-    }
+    drop_outdated_requests(draft, &pending);
     if pending.is_empty() {
         let was_idle = draft.state.stable == draft.state.newest && draft.state.rollout.is_none();
         draft.state.end_rollout(RolloutOutcome::Undone, input.now);
@@ -78,6 +75,7 @@ pub(super) fn step(draft: &mut SubclusterDraft<'_>, timers: &mut Timers) -> bool
     let reached = tally.counted_by_wave();
     let candidate = tally.rollout.candidate;
     let replaceable_until = tally.rollout.replaceable_until;
+    let paused_by = tally.rollout.paused_by.clone();
     if let Some(rollout) = &mut draft.state.rollout {
         for (wave, nodes) in rollout.waves.iter_mut().zip(reached) {
             wave.nodes = nodes;
@@ -89,6 +87,10 @@ pub(super) fn step(draft: &mut SubclusterDraft<'_>, timers: &mut Timers) -> bool
     } else if let Some(is_direct) = next_rollout(draft, &pending, is_blocked) {
         start(draft, is_direct, Some(replaceable_until));
     } else if is_taken_back(draft, candidate, &pending) {
+        // A colleague's undo must not release the other changes that somebody has paused.
+        draft.state.carried_pause = paused_by
+            .filter(|by| input.has_safe_defaults && by != PAUSED_BY_GATES)
+            .map(|by| CarriedPause { by, release: candidate });
         draft.state.end_rollout(RolloutOutcome::Undone, input.now);
     } else {
         if is_blocked && !timers.is_blocked {
@@ -98,6 +100,17 @@ pub(super) fn step(draft: &mut SubclusterDraft<'_>, timers: &mut Timers) -> bool
         return waves::apply(draft, decision);
     }
     true
+}
+
+/// Ends what waits for the next rollout: an acceptance if one of its changes is no longer `pending`, and a pause if none is.
+fn drop_outdated_requests(draft: &mut SubclusterDraft<'_>, pending: &[PendingChange]) {
+    if draft.state.accepted.is_some_and(|accepted| !is_subset(&draft.pending(accepted), pending)) {
+        draft.state.accepted = None;
+    }
+    let paused = draft.state.carried_pause.as_ref().map(|pause| draft.pending(pause.release));
+    if paused.is_some_and(|paused| !paused.iter().any(|change| change.is_among(pending))) {
+        draft.state.carried_pause = None;
+    }
 }
 
 /// Updates the parts of the state that follow from the settings and the `pending` changes. Members other than the
@@ -261,7 +274,7 @@ pub(super) fn start(
         plan,
         waves: Vec::new(),
         unhealthy: BTreeSet::new(),
-        paused_by: None,
+        paused_by: draft.state.carried_pause.take().map(|pause| pause.by),
         verdicts: Vec::new(),
     });
     waves::start_next(draft);

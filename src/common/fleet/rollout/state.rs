@@ -71,6 +71,9 @@ pub struct RolloutState {
     /// The release of an `eccfg rollout retry --accept`, until the next rollout starts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) accepted: Option<Release>,
+    /// The pause of a rollout that has ended because one of its changes was taken back. The next one starts with it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) carried_pause: Option<CarriedPause>,
     /// The held nodes, by lowercase name.
     pub(super) held: BTreeMap<String, NodeHold>,
     /// The last finished rollouts, newest first.
@@ -97,6 +100,13 @@ pub(super) struct Rollout {
     pub(super) paused_by: Option<String>,
     /// The final verdict of the gates on each wave that has one, in order.
     pub(super) verdicts: Vec<WaveVerdict>,
+}
+
+/// A pause that lasts while a change of `release` is pending.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(super) struct CarriedPause {
+    pub(super) by: String,
+    pub(super) release: Release,
 }
 
 /// The nodes that a wave has *reached*, which means that they are assigned the candidate.
@@ -158,6 +168,7 @@ impl RolloutState {
             may_restart: false,
             traffic_interval: None,
             accepted: None,
+            carried_pause: None,
             held: BTreeMap::new(),
             history: Vec::new(),
         }

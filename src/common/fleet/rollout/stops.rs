@@ -86,6 +86,7 @@ fn stop(draft: &mut SubclusterDraft<'_>, base: Release, release: Release, cause:
 /// Gives a subcluster its copy of a stop, and ends its rollout if that has a stopped change.
 fn add(draft: &mut SubclusterDraft<'_>, stop: Stop) {
     draft.state.accepted = None;
+    draft.state.carried_pause = None;
     let included = draft.state.candidate().map(|candidate| draft.pending(candidate));
     let is_included = |change: &PendingChange| included.iter().any(|all| change.is_among(all));
     let details = &stop.details;

@@ -88,6 +88,15 @@ fn new_leader_waits_for_unheard_nodes_only_if_it_knows_no_mail_server() {
 }
 
 #[test]
+fn first_node_keeps_its_place_if_a_crash_of_the_server_loses_its_report() {
+    let mut site = Site::with_defaults("", 4);
+    let saved = site.nodes.get(&site.west[0]).unwrap().clone();
+    site.run("commit a, 0 loading, wait 20, leader 123");
+    site.nodes.record(saved);
+    site.run("wait 1, wait 179, = running updates 2111, wait 1, = stopped 1111");
+}
+
+#[test]
 fn manual_pull_takes_the_first_place_while_it_is_free() {
     check(&[
         "commit a, pull 2, = running updates 1121, pull 3, = running updates 1121",

@@ -240,6 +240,8 @@ fn pause_holds_back_waves_and_commits_but_not_failures() {
             "0 baking, pause, commit b now, = paused resume 2111, resume, = running updates 3111",
             "0 baking, pause, 0 rejected, = stopped 1111, retry, = running updates 2111",
             "pause, commit b, commit a undo=2, = running updates 4111",
+            "commit b, 0 baking, pause, commit b undo=3, = paused resume 1111, resume, = running updates 4111",
+            "commit b, pause, set freeze = yes, commit b undo=3, set freeze = no, = paused resume 1111",
         ],
     );
 }

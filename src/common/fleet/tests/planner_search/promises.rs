@@ -29,6 +29,8 @@ pub struct ObservedSubcluster {
     /// Whether the time for a quick fix is over.
     is_old: bool,
     pub is_paused: bool,
+    /// The files of the candidate that was paused.
+    paused: Files,
     nodes: [ObservedNode; 3],
 }
 
@@ -86,6 +88,8 @@ impl Observed {
             Event::Command(subcluster, action) => {
                 let observed = &mut self.subclusters[subcluster];
                 observed.is_paused = action == RolloutAction::Pause;
+                let changed = world.candidate_tree(subcluster) ^ world.stable_tree(subcluster);
+                observed.paused = if observed.is_paused { changed } else { 0 };
                 for id in site.nodes_of(subcluster) {
                     let fetched = world.node(id).report.fetched();
                     observed.nodes[id.index].is_paused =
@@ -141,8 +145,14 @@ impl Observed {
                     && !after.node(id).is_healthy()
                     && (*was_unhealthy || !is_replaced);
             }
-            observed.is_paused &= before.candidate(id.subcluster) == after.candidate(id.subcluster);
-            observed.nodes[id.index].is_paused &= observed.is_paused;
+            if before.candidate(id.subcluster) != after.candidate(id.subcluster)
+                || !after.is_rolling_out(id.subcluster)
+            {
+                let pending = history.latest_tree(id.subcluster) ^ after.stable_tree(id.subcluster);
+                observed.is_paused &=
+                    observed.paused & pending != 0 && !after.is_stopped(id.subcluster);
+                observed.nodes[id.index].is_paused = observed.is_paused;
+            }
             observed.is_old &= old.stable == new.stable && after.is_rolling_out(id.subcluster);
         }
         self
@@ -274,10 +284,10 @@ fn check_new_release(site: &Site, outcome: &Outcome<'_>, id: NodeId) -> Checked 
     let stable = after.stable_tree(subcluster);
     let tree = after.assigned_tree(id);
     let candidate = before.candidate_tree(subcluster);
-    let is_taken_back = (candidate ^ stable) & (candidate ^ history.latest_tree(subcluster)) != 0;
+    let is_still_paused = observed.paused & (stable ^ history.latest_tree(subcluster)) != 0;
     ensure(
-        !observed.is_paused || tree == stable || is_taken_back,
-        "a paused rollout reaches no more nodes, and only a commit that takes a change back ends it",
+        !(observed.is_paused && is_still_paused) || tree == stable,
+        "a paused change reaches no more nodes, whatever is committed or undone",
     )?;
 
     let mut unhurried = (tree ^ stable) & (tree ^ before.assigned_tree(id));
