@@ -221,7 +221,8 @@ fn listener_in_the_files_that_has_never_worked_is_only_reported() {
     let [closed, disabled, http] = [(); 3].map(|()| reserve_port());
     let listeners = format!(
         "ESMTP_Listener {{ Listen \":{}\" {{ }} Listen \"127.0.0.1:{closed}\" {{ }} \
-         Listen \"127.0.0.1:{disabled}\" {{ Enable = false }} }}\nHTTP_Listener {{ Listen \":{http}\" {{ }} }}\n",
+         Listen \"127.0.0.1:{disabled}\" {{ Enable = false }} }}\n\
+         HTTP_Listener {{ Listen \"127.0.0.1:{http}\" {{ }} }}\n",
         site.endpoint.port()
     );
     site.clone.push_file("mta1/ecelerity.conf", listeners);
