@@ -125,7 +125,7 @@ fn changed_running_option_is_drift_but_formatting_is_not() {
     server.git().clone_of("global").push_file("shared.conf", "Shared = on\n");
     let clone = server.git().clone_of("default");
     clone.write("default/domains/a.conf", "Domain \"example.com\" { Limit = 5 }\n");
-    clone.push_file("mta1/ecelerity.conf", "include \"shared.conf\"\ninclude \"domains\"\n");
+    clone.push_risky_file("mta1/ecelerity.conf", "include \"shared.conf\"\ninclude \"domains\"\n");
     let machine = Machine::named(&server, "mta1");
     let run_with = |limit: u8| {
         machine.ok(&format!("put running --running-command 'echo domain example.com {{ limit = {limit} }} shared = true'"));

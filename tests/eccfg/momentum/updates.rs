@@ -14,7 +14,7 @@ fn site(main_file: &str) -> (Server, MomentumNode) {
 }
 
 fn push(server: &Server, main_file: &str) {
-    server.git().clone_of("default").push_file(MAIN, format!("{main_file}\n"));
+    server.git().clone_of("default").push_risky_file(MAIN, format!("{main_file}\n"));
 }
 
 #[track_caller]
