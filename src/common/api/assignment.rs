@@ -181,7 +181,7 @@ pub struct AssignedSettings {
     /// The rules by which the SMTP probe reverts a release; `None` if it only reports.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub probe: Option<Box<ProbeRules>>,
-    /// Whether the subcluster's rollouts have gates, so that the node has to keep a baseline of its traffic.
+    /// Whether the settings ask for gates. An older eccfg keeps a baseline of its traffic only then.
     #[serde(default, skip_serializing_if = "is_default")]
     pub has_gates: bool,
 }

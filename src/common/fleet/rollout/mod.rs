@@ -51,7 +51,7 @@ pub use command::{CommandError, PlannerCommand};
 pub use epoch::Epoch;
 pub use nodes::{MAX_TABLE_SERIES, NodeObservation, NodeTable};
 pub use outlook::{Outlook, outlook};
-pub use plan::{groups_of, has_gates};
+pub use plan::groups_of;
 pub use planner::{Planner, PlannerInput, PlannerStep, RolloutEvent};
 pub use series::{StoredSeries, TrafficRecorder, TrafficSeries};
 pub use state::{RolloutState, RolloutStates, stable_global};

@@ -100,12 +100,8 @@ pub(super) fn traffic_interval(input: &PlannerInput<'_>, name: &str, nodes: usiz
     let wanted = (bake(settings, false) / REPORTS_PER_BAKE)
         .clamp(MIN_TRAFFIC_INTERVAL, MAX_TRAFFIC_INTERVAL);
     let affordable = u32::try_from(nodes / MAX_TRAFFIC_RATE).unwrap_or(u32::MAX);
-    has_gates(settings, input.has_safe_defaults).then_some(wanted.max(affordable))
-}
-
-/// Whether rollouts in waves compare the nodes' traffic.
-pub fn has_gates(settings: &RolloutSettings, has_safe_defaults: bool) -> bool {
-    settings.gates.map_or(has_safe_defaults, |mode| mode != GateMode::Off)
+    let has_gates = settings.gates.map_or(input.has_safe_defaults, |mode| mode != GateMode::Off);
+    has_gates.then_some(wanted.max(affordable))
 }
 
 /// The names of the groups that contain a node.

@@ -12,11 +12,11 @@ use ecconfigd_api::{
 use ecconfigd_base::time::time_zone;
 use ecconfigd_fleet::probe;
 use ecconfigd_fleet::rollout::{
-    RolloutState, RolloutStates, TimeZones, has_gates, replicated_status, stable_global,
+    RolloutState, RolloutStates, TimeZones, replicated_status, stable_global,
 };
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::Snapshot;
-use ecconfigd_settings::Settings;
+use ecconfigd_settings::{GateMode, Settings};
 use tokio::time::timeout;
 
 use crate::app::App;
@@ -74,7 +74,11 @@ impl SubclusterRollout {
             is_stored: own.overrides.rollout.is_some(),
             log_epoch: epoch,
             settings: AssignedSettings {
-                has_gates: has_gates(settings.rollout.of(subcluster), has_safe_defaults(app)),
+                has_gates: settings
+                    .rollout
+                    .of(subcluster)
+                    .gates
+                    .is_some_and(|mode| mode != GateMode::Off),
                 confirm: nodes.confirm,
                 probe: probe::rules_for(settings, subcluster, app.log.state().has_safe_defaults())
                     .map(Box::new),
