@@ -132,8 +132,8 @@ MUTATIONS = {
     "no-deadline": Mutation(
         "--lib deadlines_fail_a_node",
         "rollout/progress.rs",
-        "(Progress::Updating, _) => timers.updating.get(&(node.bucket, node.has_fetched)).copied(),",
-        "",
+        "timers.updating.get(&(node.bucket, node.has_fetched)).copied()",
+        "None",
     ),
     # A node that was down before the change stops it.
     "silence-is-evidence": Mutation(
