@@ -152,10 +152,15 @@ pub(super) fn execute(
             }
         }
         PlannerCommand::Hold { subcluster, node, by, reason, expires_in } => {
-            let SubclusterDraft { input, state, .. } = find(draft, subcluster)?;
-            if state.held.len() >= MAX_HELD && !state.is_held(node) {
+            let mut named = find(draft, subcluster)?;
+            if named.state.held.len() >= MAX_HELD && !named.state.is_held(node) {
                 return Err(CommandError::TooManyHeld(subcluster.clone()));
             }
+            let tally = tally_of(&named, timers);
+            if let Some(cause) = tally.and_then(|tally| waves::stop_cause_of_hold(&tally, node)) {
+                stops::stop_rollout(&mut named, cause);
+            }
+            let SubclusterDraft { input, state, .. } = named;
             let expires = expires_in.map(|seconds| input.now.seconds().saturating_add(seconds));
             state
                 .held
@@ -170,9 +175,7 @@ pub(super) fn execute(
         PlannerCommand::Join { subcluster, node } => join(&mut find(draft, subcluster)?, node)?,
         PlannerCommand::Pull { subcluster, node } => {
             let mut named = find(draft, subcluster)?;
-            let tally = timers
-                .get(subcluster)
-                .and_then(|timers| Tally::new(named.input, subcluster, named.state, timers));
+            let tally = tally_of(&named, timers);
             if !tally.is_some_and(|tally| first_node::admits_pull(&tally, node)) {
                 return Err(CommandError::NotFirst);
             }
@@ -181,6 +184,13 @@ pub(super) fn execute(
         PlannerCommand::Plan => {}
     }
     Ok(())
+}
+
+fn tally_of<'a>(
+    draft: &'a SubclusterDraft<'_>,
+    timers: &'a BTreeMap<String, Timers>,
+) -> Option<Tally<'a>> {
+    Tally::new(draft.input, draft.name, draft.state, timers.get(draft.name)?)
 }
 
 /// Adds a node to the current wave, unless a wave has reached it. Having asked, it keeps its place.

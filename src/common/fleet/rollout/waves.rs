@@ -9,7 +9,8 @@
 use std::collections::BTreeSet;
 
 use ecconfigd_api::{
-    AgentReport, NodeHealth, NodeSample, RolloutOutcome, UpdateMethod, WaitReason, WaveVerdict,
+    AgentReport, FailedNode, NodeHealth, NodeSample, RolloutOutcome, UpdateMethod, WaitReason,
+    WaveVerdict,
 };
 
 use super::gates::{self, GateAction};
@@ -72,6 +73,24 @@ pub(super) fn stop_cause(tally: &Tally<'_>) -> Option<StopCause> {
         .filter(|verdict| verdict.is_enforced && gates::has_failed(verdict))
         .cloned()
         .map(StopCause::Gates)
+}
+
+/// Why the rollout must stop if this node is held now. A node whose checks are failing with the candidate would leave the
+/// count before it could fail, and the next one would get the same change.
+pub(super) fn stop_cause_of_hold(tally: &Tally<'_>, name: &str) -> Option<StopCause> {
+    let node = tally.nodes.iter().find(|node| node.name == name && node.is_awaited())?;
+    let agent = node.report?.agent;
+    let candidate = tally.rollout.candidate.id();
+    let is_failing = agent.fetched() == Some(candidate)
+        && agent.checked_out == candidate
+        && agent.health != NodeHealth::Healthy
+        && agent.stable_works;
+    let failed = tally.nodes.iter().filter(|node| node.has_failed()).count();
+    let is_tolerated = failed < tally.input.settings.rollout.of(tally.name).max_failed as usize;
+    let reason = "held while its health checks were failing".to_owned();
+    (is_failing && !tally.rollout.is_direct && !is_tolerated).then(|| {
+        StopCause::Failed(vec![FailedNode { node: name.to_owned(), reason, failure: None }])
+    })
 }
 
 /// The next step of a rollout.

@@ -97,6 +97,17 @@ fn first_node_keeps_its_place_if_a_crash_of_the_server_loses_its_report() {
 }
 
 #[test]
+fn hold_does_not_pass_a_failing_change_on_to_the_next_mail_server() {
+    check(&[
+        "commit a, 0 loading failing, hold 0, = stopped 1111",
+        "commit a, 0 baking failing, hold 0, = stopped 1111",
+        // These nodes have nothing against the change.
+        "commit a, 0 baking, hold 0, = running updates 2211",
+        "commit a, 0 waiting failing, hold 0, = running updates 2211",
+    ]);
+}
+
+#[test]
 fn manual_pull_takes_the_first_place_while_it_is_free() {
     check(&[
         "commit a, pull 2, = running updates 1121, pull 3, = running updates 1121",
