@@ -231,11 +231,20 @@ fn could_test(world: &World, id: NodeId, tree: Files) -> bool {
         && world.history.read_by(id, tree ^ stable) != 0
 }
 
-/// Whether a mail server that reads a file which differs from `stable` has stayed healthy with `tree`.
-fn is_tested(site: &Site, world: &World, subcluster: usize, tree: Files, stable: Files) -> bool {
+/// Whether a mail server that reads a file which differs from `stable` has stayed healthy with `tree`, or with what that
+/// was before the `hurried` files changed.
+fn is_tested(
+    site: &Site,
+    world: &World,
+    subcluster: usize,
+    [tree, stable]: [Files; 2],
+    hurried: Files,
+) -> bool {
     site.nodes_of(subcluster).any(|id| {
         let node = world.node(id);
-        node.runs == tree && node.is_baked && world.history.read_by(id, tree ^ stable) != 0
+        (node.runs ^ tree) & !hurried == 0
+            && node.is_baked
+            && world.history.read_by(id, node.runs ^ stable) != 0
     })
 }
 
@@ -245,7 +254,7 @@ fn check_stable(site: &Site, outcome: &Outcome<'_>, subcluster: usize) -> Checke
     ensure(History::count_at(new) >= History::count_at(old), "stable only moves forward")?;
     let [old, new] = worlds.map(|world| world.stable_tree(subcluster));
     ensure(
-        new == old || is_tested(site, outcome.before, subcluster, new, old),
+        new == old || is_tested(site, outcome.before, subcluster, [new, old], 0),
         "a release becomes stable only after a mail server that reads it has stayed healthy",
     )
 }
@@ -290,13 +299,14 @@ fn check_new_release(site: &Site, outcome: &Outcome<'_>, id: NodeId) -> Checked 
         "a paused change reaches no more nodes, whatever is committed or undone",
     )?;
 
-    let mut unhurried = (tree ^ stable) & (tree ^ before.assigned_tree(id));
+    let mut hurried = 0;
     for (index, change) in history.changes.iter().enumerate() {
         let is_in_effect = (history.tree_after(subcluster, index + 1) ^ tree) & change.files() == 0;
         if is_in_effect && (change.is_urgent || index < observed.promoted) {
-            unhurried &= !change.files();
+            hurried |= change.files();
         }
     }
+    let unhurried = (tree ^ stable) & (tree ^ before.assigned_tree(id)) & !hurried;
     if unhurried == 0 {
         return Ok(());
     }
@@ -319,7 +329,8 @@ fn check_new_release(site: &Site, outcome: &Outcome<'_>, id: NodeId) -> Checked 
     };
     let is_second = !is_named_first(id) && site.nodes_of(subcluster).any(is_ahead);
     ensure(
-        !(plan != Plan::Direct && is_second) || is_tested(site, after, subcluster, tree, stable),
+        !(plan != Plan::Direct && is_second)
+            || is_tested(site, after, subcluster, [tree, stable], hurried),
         "what nobody has hurried first passes a node that reads it",
     )
 }
