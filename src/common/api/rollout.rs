@@ -296,6 +296,8 @@ pub enum WaitReason {
     Freeze,
     /// A maintenance window has to open.
     Window,
+    /// The subcluster has no nodes, so a change to `global` has to complete in the others first.
+    OtherSubclusters,
     /// The leader has to start the rollout, or cannot be reached. Also stands for reasons from a later version.
     #[default]
     #[serde(other)]
@@ -492,6 +494,9 @@ impl RolloutWait {
             WaitReason::Resume => "an administrator to resume the rollout".to_owned(),
             WaitReason::Freeze => "the freeze to end".to_owned(),
             WaitReason::Window => "the maintenance window to open".to_owned(),
+            WaitReason::OtherSubclusters => {
+                "the other subclusters to test the change to global".to_owned()
+            }
             WaitReason::Leader => "the cluster's leader".to_owned(),
         }
     }

@@ -49,7 +49,8 @@ pub fn outlook(input: &PlannerInput<'_>, name: &str, is_blocked: bool) -> Option
     let pending = draft.pending(state.newest);
     let next = queue::next_rollout(&draft, &pending, is_blocked);
     let is_urgent = queue::is_urgent(&pending, &draft.pending(state.released()));
-    let obstacle = if is_urgent { None } else { queue::obstacle(draft.input, name, state) };
+    let obstacle =
+        queue::obstacle(draft.input, name, state, draft.tested_global).filter(|_| !is_urgent);
 
     Some(if let Some(is_direct) = next {
         if is_direct { Outlook::Released } else { Outlook::Waves }

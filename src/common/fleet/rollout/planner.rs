@@ -75,6 +75,11 @@ impl PlannerInput<'_> {
             || self.has_unknown_nodes(name, state)
     }
 
+    /// Whether a subcluster has no nodes.
+    pub(super) fn is_unused(&self, name: &str) -> bool {
+        self.nodes.of(name).len() == 0 && !self.keys.contains_key(name)
+    }
+
     /// Whether registered nodes may still report, or may report to a member that is down.
     pub(super) fn has_unknown_nodes(&self, name: &str, state: &RolloutState) -> bool {
         self.expected_nodes(name, state) > 0
@@ -169,6 +174,8 @@ pub(super) struct SubclusterDraft<'a> {
     pub(super) input: &'a PlannerInput<'a>,
     pub(super) name: &'a str,
     pub(super) state: &'a mut RolloutState,
+    /// See [`queue::tested_global`].
+    pub(super) tested_global: Option<u64>,
     events: &'a mut Vec<(String, RolloutEvent)>,
 }
 
@@ -263,14 +270,17 @@ impl<'a> Draft<'a> {
     }
 
     pub(super) fn for_each(&mut self, mut action: impl FnMut(SubclusterDraft<'_>)) {
-        for (name, state) in &mut self.states {
-            action(SubclusterDraft { input: self.input, name, state, events: &mut self.events });
+        let Self { input, states, events } = self;
+        let tested_global = queue::tested_global(input, states);
+        for (name, state) in states {
+            action(SubclusterDraft { input, name, state, tested_global, events });
         }
     }
 
     pub(super) fn subcluster<'b>(&'b mut self, name: &'b str) -> Option<SubclusterDraft<'b>> {
-        let state = self.states.get_mut(name)?;
-        Some(SubclusterDraft { input: self.input, name, state, events: &mut self.events })
+        let Self { input, states, events } = self;
+        let tested_global = queue::tested_global(input, states);
+        Some(SubclusterDraft { input, name, state: states.get_mut(name)?, tested_global, events })
     }
 
     /// Keeps only the states that have changed, so that an idle step writes nothing to the log, and numbers them.

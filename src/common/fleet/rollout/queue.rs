@@ -14,7 +14,7 @@ use super::change::{self, CommittedChange, PendingChange};
 use super::plan::Wave;
 use super::planner::{PlannerInput, RolloutEvent, SubclusterDraft};
 use super::progress::{Tally, Timers};
-use super::state::{CarriedPause, PAUSED_BY_GATES, Rollout, RolloutState};
+use super::state::{CarriedPause, PAUSED_BY_GATES, Rollout, RolloutState, RolloutStates};
 use super::waves::{self, WaveDecision};
 use super::{plan, stops, windows};
 
@@ -196,7 +196,8 @@ pub(super) fn next_rollout(
         let is_early = input.now <= rollout.replaceable_until && !rollout.is_accepted;
         rollout.current() == 0 && !is_behind_direct && (is_early || is_blocked)
     };
-    let may_start = rollout.is_none_or(is_replaceable) && obstacle(input, name, state).is_none();
+    let may_start = rollout.is_none_or(is_replaceable)
+        && obstacle(input, name, state, draft.tested_global).is_none();
     may_start.then_some(!has_waves)
 }
 
@@ -215,12 +216,18 @@ pub(super) fn obstacle(
     input: &PlannerInput<'_>,
     name: &str,
     state: &RolloutState,
+    tested_global: Option<u64>,
 ) -> Option<WaitReason> {
     let settings = input.settings.rollout.of(name);
+    let is_global_untested = state.has_pending_global
+        && tested_global.is_some_and(|tested| tested < state.newest.global.revision);
     if settings.is_frozen {
         Some(WaitReason::Freeze)
     } else if !windows::is_open(input, name) {
         Some(WaitReason::Window)
+    } else if is_global_untested && input.is_unused(name) {
+        // Otherwise the nodes that join it would all get that change, and keep it after a stop.
+        Some(WaitReason::OtherSubclusters)
     } else if !plan::has_waves(input, name, state) {
         None
     } else if !input.has_asked_all_members {
@@ -233,6 +240,13 @@ pub(super) fn obstacle(
         // than its percentage, because it is a range of buckets.
         (input.expected_nodes(name, state) > 0).then_some(WaitReason::MissingNodes)
     }
+}
+
+/// The newest revision of `global` that has passed the waves of all subclusters that have nodes and waves, if any do.
+pub(super) fn tested_global(input: &PlannerInput<'_>, states: &RolloutStates) -> Option<u64> {
+    let tests = |name, state| !input.is_unused(name) && plan::has_waves(input, name, state);
+    let testing = states.iter().filter(|(name, state)| tests(name, state));
+    testing.map(|(_, state)| state.stable.global.revision).min()
 }
 
 /// Makes the accepted or else the newest release the candidate. If that replaces a rollout, this one is only `replaceable_until` then.

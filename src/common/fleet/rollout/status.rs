@@ -209,7 +209,7 @@ fn add_leader_details(
     let reason = match tally.as_ref().map(waves::decide) {
         Some(WaveDecision::Wait(reason)) => Some(reason),
         Some(_) => None,
-        None => queue::obstacle(input, name, state),
+        None => queue::obstacle(input, name, state, queue::tested_global(input, input.states)),
     };
     if let (Some(wait), Some(reason)) = (&mut status.waiting, reason) {
         wait.reason = reason;

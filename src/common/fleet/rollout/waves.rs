@@ -136,8 +136,7 @@ fn decide_direct(tally: &Tally<'_>) -> WaveDecision {
 fn decide_wave(tally: &Tally<'_>) -> WaveDecision {
     let Tally { input, name, state, rollout, .. } = *tally;
     // There is nothing to protect, and an unused subcluster must not block every change to `global`.
-    let is_unused = tally.nodes.is_empty() && !input.keys.contains_key(name);
-    if is_unused || rollout.is_at_first_node() && !has_mail_server(tally) {
+    if input.is_unused(name) || rollout.is_at_first_node() && !has_mail_server(tally) {
         return WaveDecision::Complete;
     }
     // The default plan needs only the nodes that have fetched the candidate, and the state names those.

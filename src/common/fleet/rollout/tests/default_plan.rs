@@ -1,6 +1,6 @@
 //! Rollouts without settings. [`Site::run`] explains the scripts. Numbers stand for nodes.
 
-use ecconfigd_api::{GateVerdict, PullWait, RolloutAction};
+use ecconfigd_api::{GateVerdict, PullWait, RolloutAction, WaitReason};
 
 use super::Site;
 use super::waves::report_traffic;
@@ -73,6 +73,33 @@ fn subcluster_without_a_mail_server_that_updates_itself_completes_at_once() {
     site.run("commit a");
     site.nodes.remove("w0");
     site.run("wait 1, = complete 2");
+}
+
+#[test]
+fn node_that_joins_an_unused_subcluster_gets_no_untested_change_to_global() {
+    let site_with_change = || {
+        let mut site = Site::with_defaults("", 2);
+        site.nodes.remove("e0");
+        site.commit("global", "a", "");
+        site.run("wait 1");
+        site
+    };
+    let global_of_east = |site: &Site| site.assignment("e0").release.global.revision;
+
+    let mut site = site_with_change();
+    assert_eq!(site.status("east").waiting.unwrap().reason, WaitReason::OtherSubclusters);
+    site.run("0 rejected, wait 1");
+    assert_eq!(global_of_east(&site), 1);
+    assert!(site.status("east").stop.is_some());
+
+    let mut site = site_with_change();
+    site.run("0 confirmed, 1 confirmed, wait 1");
+    assert_eq!(global_of_east(&site), 2);
+
+    // Its first mail server tests the change itself.
+    let mut site = site_with_change();
+    site.report("e0", "confirmed");
+    assert_eq!(site.status("east").wave, Some(1));
 }
 
 #[test]
