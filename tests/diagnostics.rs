@@ -79,8 +79,9 @@ fn every_code_has_a_section_with_an_example() {
         sections.filter_map(|text| text.split_once('\n')).collect();
     let codes: BTreeSet<&str> = Code::ALL.iter().map(|code| code.name()).collect();
     assert_eq!(sections.keys().copied().collect::<BTreeSet<_>>(), codes);
-    // These cannot be written in Markdown, need a private key, or depend on an earlier revision.
+    // These cannot be written in Markdown, need a private key or a password, or depend on an earlier revision.
     let without = [
+        "password",
         "not-utf8",
         "too-deep",
         "too-large",

@@ -22,6 +22,7 @@ Requires(pre): chkconfig
 Requires: chkconfig
 Requires(post): systemd
 Requires: systemd
+Requires: procps-ng
 Requires: util-linux
 # Only for the demo. rpm 4.11 has no weak dependencies, and ignores this tag in a built package.
 Suggests: python3

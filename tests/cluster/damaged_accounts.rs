@@ -102,9 +102,7 @@ fn old_copy_of_the_file_does_not_restore_old_passwords() {
 fn member_does_not_create_initial_accounts() {
     let mut machines = Machines::cluster_with(2, Options::real_accounts);
     machines.stop(1);
-    for name in ["accounts", "initial-passwords"] {
-        fs::remove_file(file(&machines, 1).with_file_name(name)).unwrap();
-    }
+    fs::remove_file(file(&machines, 1)).unwrap();
     machines.start(1);
     assert_all_accept_login(&machines, "right after startup");
     // The only match is from before the server joined the cluster.

@@ -332,3 +332,20 @@ fn watch_drops_a_connection_whose_key_is_no_longer_trusted() {
     eventually("the node disconnects", || node.read("log").contains("no longer trusted"));
     assert_eq!(node.read("conf/a.txt"), "trusted");
 }
+
+#[test]
+fn node_refuses_a_member_that_has_become_standalone_until_it_is_relocated() {
+    let mut machines = Machines::cluster(3);
+    let dir = scratch_dir();
+    let node = Node::bootstrap_in_cluster(&machines, dir.path());
+    let other_member = key(&machines, 1);
+    (0..3).for_each(|number| machines.stop(number));
+    succeeds(machines.ecconfigd(0, &["recover", "--force-new-cluster"]));
+    machines.start(0);
+    let address = machines.all[0].running().address.to_string();
+    let printed = fails(node.eccfg(&["pull", "--auto"]).output().unwrap());
+    assert!(printed.contains("is standalone, but this node knows it as a member"), "{printed}");
+    assert!(node.trusts(&other_member));
+    succeeds(node.eccfg(&["relocate", &address]).output().unwrap());
+    succeeds(node.eccfg(&["pull", "--auto"]).output().unwrap());
+}

@@ -20,6 +20,7 @@ fn backup(machines: &Machines, number: usize) -> String {
 fn lose_disk(machines: &mut Machines, number: usize) {
     machines.kill(number);
     fs::remove_dir_all(state(machines, number)).unwrap();
+    fs::remove_dir_all(state(machines, number).with_file_name("lib/ecconfigd-host")).unwrap();
 }
 
 #[test]

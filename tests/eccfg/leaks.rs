@@ -251,11 +251,14 @@ fn clear_text_keys_and_passwords_are_reported_and_masked() {
     let [mail, webhook] = subscribe(&server);
     let key = format!("-----BEGIN PRIVATE KEY-----\n{MARKER}\n-----END PRIVATE KEY-----\n");
     let options = format!("# {CONTROL}\nsmpp_smsc_password = \"{MARKER}\"\n");
+    let global = server.git().clone_of("global");
+    let settings = std::fs::read_to_string(global.path.join("ecconfigd.conf")).unwrap();
+    global.push_file("ecconfigd.conf", format!("{settings}validation {{ private_keys = warn }}\n"));
     let clone = server.git().clone_of("default");
     clone.write("dkim/s1", &key);
     clone.write("a.conf", &options);
     clone.commit(&format!("Rotate pwd={MARKER}"));
-    let warning = text(&clone.git(&["push"]));
+    let warning = text(&clone.git(&["push", "-o", "allow=password"]));
     assert!(warning.contains("warning[private-key]") && warning.contains("secret add dkim/s1"));
 
     // A script may not mask what it saves.
@@ -286,10 +289,9 @@ fn clear_text_keys_and_passwords_are_reported_and_masked() {
     let guess = pages(&server, &["search?s=default&q=hidden0".to_owned()]);
     assert!(!guess.contains("a.conf") && !guess.contains("dkim"), "{guess}");
 
-    let settings = "validation { private_keys = refuse }";
-    server.git().clone_of("global").push_file("ecconfigd.conf", settings);
+    global.push_file("ecconfigd.conf", settings);
     clone.push_file("dkim/s1", format!("# Unchanged\n{key}"));
     clone.write("dkim/s1", key.replace('0', "1"));
     clone.commit("Rotate");
-    assert!(crate::fixture::fails(clone.git(&["push"])).contains("error[private-key]"));
+    assert!(crate::fixture::fails(clone.git(&["push"])).contains("private key in clear text"));
 }

@@ -8,6 +8,7 @@ mod access;
 mod approvals;
 mod attributes;
 mod bad_disk;
+mod clear_text;
 mod commands;
 mod concurrent_edits;
 mod concurrent_status;

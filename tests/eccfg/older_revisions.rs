@@ -4,7 +4,7 @@ use std::fs;
 use std::process::Command;
 
 use crate::fixture::machine::Machine;
-use crate::fixture::{Options, Server, eventually, succeeds};
+use crate::fixture::{Options, Server, eventually, succeeds, text};
 
 /// A machine with the newest revision, and its server after an old backup was restored.
 fn restored() -> (Machine, Server) {
@@ -26,6 +26,10 @@ fn change_and_restore(mut server: Server) -> (Machine, Server) {
     server.git().clone_of("default").push_file("a.conf", "new\n");
     set_servers(&machine, &[&server]);
     machine.ok("pull");
+    machine.write("b.key", "lost secret\n");
+    for command in ["secret add b.key", "commit -m Secret", "pull"] {
+        succeeds(machine.run(command));
+    }
     assert!(server.stop().success());
     fs::remove_dir_all(&state).unwrap();
     copy(&backup, &state);
@@ -42,24 +46,39 @@ fn set_servers(machine: &Machine, servers: &[&Server]) {
 }
 
 #[test]
-fn manual_pull_needs_allow_older() {
+fn node_keeps_its_files_until_root_allows_the_older_ones() {
     let (machine, server) = restored();
-    let printed = machine.fails(1, "pull");
-    assert!(printed.contains("has an older revision of default"), "{printed}");
-    assert!(printed.contains("`eccfg pull --allow-older`"), "{printed}");
+    succeeds(machine.run("pull --auto"));
+    let printed = machine.warns("pull");
+    assert!(printed.contains("the servers have lost its release"), "{printed}");
     assert_eq!(machine.read("a.conf"), "new\n");
     machine.assert_clean();
     let printed = machine.warns("pull --allow-older");
     assert!(printed.contains("switching to an older or unrelated revision"), "{printed}");
     assert_eq!(machine.read("a.conf"), "old\n");
+    machine.ok("rollout retry --allow-older");
     server.git().clone_of("default").push_file("a.conf", "newer\n");
     machine.ok("pull");
     assert_eq!(machine.read("a.conf"), "newer\n");
 }
 
 #[test]
-fn automatic_pull_follows_if_the_cluster_has_nothing_newer() {
+fn only_a_retry_that_allows_older_files_discards_those_of_a_node() {
     let (machine, _server) = restored();
+    succeeds(machine.run("pull --auto"));
+    let status = machine.ok("rollout");
+    for part in
+        ["keeps a release that the servers have lost", "`eccfg commit --retry`", "--allow-older"]
+    {
+        assert!(status.contains(part), "{status}");
+    }
+    for command in ["rollout retry", "undo --yes"] {
+        assert!(text(&machine.run(command)).contains("rollout retry --allow-older"), "{command}");
+    }
+    succeeds(machine.run("pull --auto"));
+    assert_eq!(machine.read("a.conf"), "new\n");
+
+    machine.ok("rollout retry --allow-older");
     let printed = machine.warns("pull --auto");
     assert!(printed.contains("switching to an older or unrelated revision"), "{printed}");
     assert_eq!(machine.read("a.conf"), "old\n");
@@ -68,19 +87,30 @@ fn automatic_pull_follows_if_the_cluster_has_nothing_newer() {
         .find_map(|line| line.strip_prefix("note: the previous files are kept in "))
         .unwrap();
     assert_eq!(std::fs::read_to_string(format!("{copy}/a.conf")).unwrap(), "new\n");
+    assert!(
+        fs::exists(format!("{copy}/b.key.age")).unwrap()
+            && !fs::exists(format!("{copy}/b.key")).unwrap()
+    );
     std::fs::write(format!("{copy}/default/ecelerity.conf"), "shredded").unwrap();
     machine.assert_clean();
     assert_eq!(machine.ok("pull --auto"), "");
 }
 
 #[test]
-fn watch_follows_if_the_cluster_has_nothing_newer() {
+fn commit_brings_the_lost_files_and_secrets_back_and_keeps_later_commits() {
     let (machine, server) = restored();
     machine.while_watching(|| {
-        eventually("the node has the older revision", || machine.read("a.conf") == "old\n");
-        server.git().clone_of("default").push_file("a.conf", "newer\n");
-        eventually("the node has the next revision", || machine.read("a.conf") == "newer\n");
+        eventually("the node is ahead", || machine.ok("rollout").contains("ahead"));
+        server.git().clone_of("default").push_file("c.conf", "# after the restore\n");
+        eventually("the node knows", || text(&machine.run("pull")).contains("lost its release"));
+        let printed = succeeds(machine.run("commit --retry"));
+        assert!(printed.contains("Sending        a.conf"), "{printed}");
+        eventually("the node has the later commit", || machine.has("c.conf"));
     });
+    assert_eq!(server.bare("default", &["show", "boot:a.conf"]).trim(), "new");
+    assert_eq!(machine.ok("secret show b.key"), "lost secret\n");
+    assert_eq!([machine.read("a.conf"), machine.read("b.key")], ["new\n", "lost secret\n"]);
+    machine.assert_clean();
 }
 
 #[test]
@@ -124,7 +154,7 @@ fn server_with_an_unrelated_history_is_skipped() {
 #[test]
 fn server_with_only_the_templates_in_common_is_not_followed_automatically() {
     let (machine, _server) = change_and_restore(Server::start());
-    assert!(machine.fails(1, "pull --auto").contains("`eccfg pull --allow-older`"));
+    succeeds(machine.run("pull --auto"));
     assert_eq!(machine.read("a.conf"), "new\n");
     assert!(machine.warns("pull --allow-older").contains("only the sample configuration"));
     assert_eq!(machine.read("a.conf"), "new\n");

@@ -48,7 +48,7 @@ fn push_to_a_moved_branch_is_stale() {
 fn first_push_creates_a_branch() {
     let server = Server::start();
     let node = Node::of(&server);
-    let mut remote = node.connect_as(&server, "ecuser");
+    let mut remote = node.connect_as(&server, "admin");
     let first = node.commit(&[], "node1/running.conf", "x\n");
     let pushed =
         remote.push("default", &node.repository, "running", None, first, &mut quiet).unwrap();

@@ -223,7 +223,7 @@ fn changes_lists_what_waits_in_the_subclusters_that_the_caller_may_read() {
     assert_eq!(node.ok("changes"), "No changes are waiting.\n");
     node.write("a.conf", "password = hidden\n");
     node.write("global/b.txt", "joint\n");
-    node.ok("commit --add-all -m Both");
+    succeeds(node.run("commit --add-all --yes -m Both"));
     node.ok("rollout abort");
     let clone = site.server.git().clone_of("default");
     clone.push_file("later.txt", "later\n");
@@ -571,9 +571,8 @@ fn node_that_follows_a_restored_history_still_waits_for_its_wave() {
     site.pull_all();
     site.clone.git(&["reset", "--hard", "HEAD~"]);
     site.server.import_commits("default", &site.clone);
-    eventually("the server is back at revision 2", || {
-        site.status().starts_with("Rollout of revision 2 ")
-    });
+    eventually("the nodes are ahead", || site.status().contains("--allow-older"));
+    succeeds(site.nodes[1].run("rollout retry --allow-older"));
     site.server.git().clone_of("global").push_file("ecconfigd.conf", "rollout { freeze = yes }\n");
     site.clone.push_file("a.conf", "second\n");
     site.clone.push_file("a.conf", "third\n");

@@ -346,6 +346,9 @@ fn next_start_completes_or_discards_an_interrupted_restore() {
             // The format is recorded, and some files have been moved already.
             fs::copy(leftover.join("ecconfigd/format"), server.state("format")).unwrap();
             fs::rename(leftover.join("ecconfigd/accounts"), server.state("accounts")).unwrap();
+        } else {
+            // Otherwise the server would wait for its data.
+            fs::remove_file(server.root.join("var/lib/ecconfigd-host/has-site")).unwrap();
         }
         let server = server.start_again(Options::default());
         assert!(!leftover.exists());
@@ -420,4 +423,49 @@ fn assert_nothing_restored(root: &Path) {
     let entries = fs::read_dir(root.join("var/ecconfigd")).unwrap();
     let names: Vec<_> = entries.map(|entry| entry.unwrap().file_name()).collect();
     assert_eq!(names, ["lock"]);
+}
+
+#[test]
+fn daily_backups_keep_seven_days_and_whatever_has_lost_commits() {
+    let daily = |server: &Server| run_at(&server.root, &["backup", "--daily"]);
+    let server = Server::start();
+    let directory = server.root.join("var/backups/ecconfigd");
+    let on_day = |day: u32| directory.join(format!("ecconfigd-2020-01-0{day}T030000Z.tar"));
+    succeeds(daily(&server));
+    assert_eq!(mode(&directory), 0o700);
+
+    let other = Server::start();
+    other.git().clone_of("default").push_file("a.conf", "# only here\n");
+    fs::copy(backup(&other, "other.tar"), on_day(1)).unwrap();
+    let own = backup(&server, "own.tar");
+    for day in 2..=9 {
+        fs::copy(&own, on_day(day)).unwrap();
+    }
+    assert!(text(&daily(&server)).contains("which this server lacks"));
+    assert_eq!(Vec::from_iter((1..=9).filter(|day| on_day(*day).exists())), [1, 4, 5, 6, 7, 8, 9]);
+    assert_eq!(directory.read_dir().unwrap().count(), 8);
+
+    fs::remove_dir_all(&directory).unwrap();
+    fs::write(&directory, "").unwrap();
+    fails(daily(&server));
+    for shown in [succeeds(server.ecconfigd(&["ping"], "")), server.curl("/console/").send().text()]
+    {
+        assert!(shown.contains("the last daily backup has failed"), "{shown}");
+    }
+    fs::remove_file(&directory).unwrap();
+    succeeds(daily(&server));
+    assert_eq!(server.curl_anonymous("/readyz").send().text().trim(), "ok");
+}
+
+#[test]
+fn initial_passwords_end_with_their_change_and_are_in_no_backup() {
+    let server = Server::start_with_real_accounts();
+    let file = server.state("initial-passwords");
+    let shared = server.password("ecuser");
+    let archive = fs::read(backup(&server, "backup.tar")).unwrap();
+    assert!(!String::from_utf8_lossy(&archive).contains(&shared));
+    succeeds(server.ecconfigd(&["passwd", "admin"], "plum-Kettle-7-orbit\n"));
+    assert_eq!(fs::read_to_string(&file).unwrap(), format!("ecuser {shared}\n"));
+    succeeds(server.ecconfigd(&["passwd", "ecuser"], "pear-Kettle-8-orbit\n"));
+    assert!(!file.exists());
 }

@@ -184,3 +184,25 @@ fn reverted_server_does_not_resume_an_aborted_rollout() {
     assert_eq!(status["state"], "stopped", "{status}");
     server.wait_for_log("mta1 has had a later");
 }
+
+#[test]
+fn host_that_has_had_a_site_does_not_create_another() {
+    let mut server = Server::start();
+    server.stop();
+    fs::remove_dir_all(server.state("")).unwrap();
+    let output = ecconfigd()
+        .arg("--root")
+        .arg(&server.root)
+        .args(["--listen", "127.0.0.1:0"])
+        .output()
+        .unwrap();
+    let printed = text(&output);
+    assert_eq!(output.status.code(), Some(75), "{printed}");
+    for way in ["mount it", "`ecconfigd restore ", "`eccfg join HOST`", "start anew"] {
+        assert!(printed.contains(way), "{printed}");
+    }
+    assert!(!server.state("repo").exists());
+
+    fs::remove_file(server.root.join("var/lib/ecconfigd-host/has-site")).unwrap();
+    assert_eq!(server.start_again(Options::default()).revision("default"), 1);
+}

@@ -49,7 +49,6 @@ mod ping;
 mod pitfalls;
 mod power_loss;
 mod problems;
-mod purge;
 mod recurring_trees;
 mod refs;
 mod repack;

@@ -114,8 +114,10 @@ fn oversized_file_is_rejected() {
 fn size_of_a_nodes_directory_is_limited_for_pushes_and_saved_files() {
     let server = Server::start();
     assert_eq!(put(&server, "ecuser", "running/mta1/0", "x").status, 200);
-    let clone = server.git().at(server.url_as("ecuser", "/config")).clone_of("default");
+    let clone = server.git().clone_of("default");
     succeeds(clone.git(&["checkout", "running"]));
+    let url = server.url_as("ecuser", "/config/default");
+    succeeds(clone.git(&["remote", "set-url", "--push", "origin", &url]));
     for number in 1..100 {
         clone.write(&format!("mta1/{number}"), "x");
     }

@@ -61,7 +61,7 @@ fn search_hides_passwords_and_reports_what_it_leaves_out() {
     clone.write("more.txt", "needle\n");
     clone.write("wide.txt", "needle ".repeat(10_000));
     clone.write("binary", "\0hidden0\n");
-    clone.push_file("login.txt", "password = \"hidden0value\"\n");
+    clone.push_risky_file("login.txt", "password = \"hidden0value\"\n");
 
     assert_eq!(search(&server, "pattern=hidden0")["matches"], json!([]));
     let masked = search(&server, "pattern=password&path=login.txt");

@@ -163,6 +163,20 @@ fn subversion_metadata_is_not_imported() {
 }
 
 #[test]
+fn ignored_names_become_a_gitignore_and_a_server_that_has_run_drops_its_sample_global() {
+    let dump = SvnDump::new(&["boot", "boot/a"]).add("boot/a/b", "", &[]).revision();
+    let dump = dump.set("boot/a", &[("svn:ignore", "*.key\nlocal\n")]);
+    let server = Server::start();
+    succeeds(dump.import(&server, &["--verify", "default"]));
+    assert_eq!(server.bare("default", &["show", "boot:a/.gitignore"]), "/*.key\n/local\n");
+    assert_eq!(server.bare("global", &["ls-tree", "boot"]), "");
+    let node = crate::fixture::machine::Machine::of(&server);
+    node.write("a/s1.key", "");
+    assert_eq!(node.ok("commit --add-all -m Nothing").trim(), "Nothing to commit");
+    assert!(!node.has("global/msgc_server.conf"));
+}
+
+#[test]
 fn import_cannot_bypass_approval() {
     let server = Server::start();
     server.git().clone_of("global").push_file("ecconfigd.conf", "approval \"default\" { }\n");

@@ -10,7 +10,7 @@
 //! | `inspect` | the queries of `eccfg eval` and `eccfg files` |
 //! | `site` | cross-file checks of a subcluster together with `global`, as a node sees them |
 //! | `change` | reports the problems that a change introduces |
-//! | `private_key` | reports private keys that are committed in clear text |
+//! | `clear_text` | reports private keys and passwords that are committed in clear text |
 //! | `drift` | compares a mail server's running configuration with its files |
 //! | `report`, `render` | the result, and its output formats |
 //!
@@ -21,12 +21,12 @@
 
 mod analyze;
 mod change;
+mod clear_text;
 mod configuration;
 mod drift;
 mod foreign;
 mod format;
 mod inspect;
-mod private_key;
 mod removed_peers;
 mod render;
 mod report;
@@ -36,6 +36,7 @@ mod tests;
 
 pub use analyze::{FileAnalysis, analyze, analyze_oversized};
 pub use change::{replaced_shared_files, validate_all, validate_change};
+pub use clear_text::{MAX_KEY_SEARCH, has_new_private_key, new_clear_text};
 pub use drift::{
     DriftedOption, EDITS_FILE, RUNNING_FILE, RunningTooLarge, drifted_options,
     running_configuration, running_differences,
@@ -46,7 +47,6 @@ pub use inspect::{
     ComparedNode, FileReaders, InspectionError, SiteQuery, UnknownNode, effective_diff,
     file_readers, inspect, inspect_change, inspect_nodes, origins_to_blame, profile_of,
 };
-pub use private_key::{MAX_KEY_SEARCH, new_private_key};
 pub use render::{
     Content, MAX_LISTED, ReportFormat, TextStyle, human, human_styled, json as report_json,
 };

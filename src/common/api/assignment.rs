@@ -32,7 +32,9 @@ pub struct NumberedCommit {
 }
 
 /// The commits of a [`Release`], which identify it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
 pub struct ReleaseId {
     /// The commit of the node's own subcluster.
     #[schemars(with = "crate::ObjectIdSchema")]
@@ -89,9 +91,12 @@ pub struct Assignment {
     /// The releases that the node has to leave. See [`Self::is_withdrawn`].
     #[serde(default, skip_serializing_if = "is_default")]
     pub withdrawn: WithdrawnRevisions,
-    /// Whether an administrator has held the node, so that it loads nothing.
+    /// Whether the node loads nothing, because an administrator has held it or it is ahead of the servers.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_held: bool,
+    /// The node's releases that are from a history which the servers have lost. It may leave them unless it is held.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub lost: Vec<ReleaseId>,
     /// Counts the retries, undos and ends of stops. When it changes, the node forgets its failures.
     #[serde(default, skip_serializing_if = "is_default")]
     pub retries: u32,
@@ -230,6 +235,11 @@ impl AgentReport {
     pub fn fetched(&self) -> Option<ReleaseId> {
         let handled = self.handled.filter(|handled| handled.obstacle != Some(Obstacle::Blocked))?;
         (self.has_fetched != Some(false)).then_some(handled.release)
+    }
+
+    /// The releases that the node has on disk and in its mail server, which may be the same.
+    pub fn releases(&self) -> impl Iterator<Item = ReleaseId> + use<> {
+        self.loaded.into_iter().chain([self.checked_out])
     }
 
     /// Whether updates reload any program and check its health.

@@ -156,6 +156,16 @@ impl NodeFailure {
         public
     }
 
+    /// Whether a command has printed `output`. The replies to the SMTP probe are public.
+    pub fn has_command_output(&self) -> bool {
+        !self.command.is_empty() && !self.output.is_empty()
+    }
+
+    /// The summary and the cause.
+    pub fn one_line(&self) -> String {
+        format!("{}: {}", self.summary(), self.cause())
+    }
+
     /// Whether [`Self::without_secrets`] has removed the output.
     pub fn has_hidden_output(&self) -> bool {
         self.notes.iter().any(|note| note == HIDDEN)

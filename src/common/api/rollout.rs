@@ -331,6 +331,10 @@ pub struct RolloutStop {
     pub failed: usize,
     /// The first failed nodes.
     pub nodes: Vec<FailedNode>,
+    /// Whether `nodes` have not failed, but keep a release that the servers have lost, as after a restore. Such a stop
+    /// has no change.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub has_nodes_ahead: bool,
     /// The verdict that stopped the rollout: `failed`, or `inconclusive` with `on_inconclusive = stop`. `failed` is
     /// then 0, and `nodes` is empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -428,6 +432,9 @@ pub struct RolloutRequest {
     /// For `retry`: whether to accept the effect on mail that the SMTP probe or the gates have stopped the changes for.
     #[serde(default, skip_serializing_if = "is_default")]
     pub accept: bool,
+    /// For `retry`: whether to discard the files of the nodes that keep a release which the servers have lost.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub allow_older: bool,
     /// The node to act on. Required for `hold` and `unhold`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
@@ -553,6 +560,7 @@ impl RolloutRequest {
             release: status.target(command).map(|release| release.id()),
             stop_time,
             accept: false,
+            allow_older: false,
             node: None,
             reason: None,
             expires_in: None,
@@ -566,6 +574,7 @@ impl RolloutRequest {
             release: None,
             stop_time: None,
             accept: false,
+            allow_older: false,
             node: Some(node.to_owned()),
             reason: None,
             expires_in: None,
@@ -672,6 +681,17 @@ impl RolloutStop {
     pub fn can_be_accepted(&self) -> bool {
         let mut failures = self.nodes.iter().filter_map(|node| node.failure.as_ref());
         self.gates.is_some() || failures.any(|failure| failure.stage == FailureStage::Probe)
+    }
+
+    /// The two ways to end a stop in `subcluster` for nodes that are ahead.
+    pub fn hints_for_nodes_ahead(subcluster: &str) -> [String; 2] {
+        [
+            "to bring the lost files back, run `eccfg commit --retry` on a node that has them"
+                .to_owned(),
+            format!(
+                "to discard them, run `eccfg rollout retry --allow-older --subcluster {subcluster}`"
+            ),
+        ]
     }
 
     /// The cause on one line.

@@ -172,6 +172,21 @@ impl Layout {
         self.state().join("tmp")
     }
 
+    /// Root's daily backups: `/var/backups/ecconfigd`.
+    pub fn backups(&self) -> PathBuf {
+        self.root.join("var/backups/ecconfigd")
+    }
+
+    /// Exists if the last daily backup has failed: `/run/ecconfigd-backup-failed`. It does not depend on a disk.
+    pub fn backup_failure(&self) -> PathBuf {
+        self.root.join("run/ecconfigd-backup-failed")
+    }
+
+    /// Exists once a server has run on this host, outside [`Layout::state`]: `/var/lib/ecconfigd-host/has-site`.
+    pub fn site_marker(&self) -> PathBuf {
+        self.root.join("var/lib/ecconfigd-host/has-site")
+    }
+
     /// Root's backup of the original, and the state needed to undo a takeover: `/var/ecconfigd-takeover`.
     pub fn takeover(&self) -> PathBuf {
         self.root.join("var/ecconfigd-takeover")

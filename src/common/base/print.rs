@@ -159,6 +159,13 @@ pub fn printable_truncated_list(paths: &[Vec<u8>], count: usize) -> String {
     }
 }
 
+/// A hint as a sentence of its own.
+pub fn sentence(hint: &str) -> String {
+    let mut characters = hint.chars();
+    let initial = String::from_iter(characters.next().into_iter().flat_map(char::to_uppercase));
+    format!("{initial}{}.", characters.as_str())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -12,6 +12,12 @@ pub fn harden() {
     disable_core_dumps();
 }
 
+/// Keeps all open files but the standard streams from the commands that start afterward, including those that this
+/// process has inherited or a C library has opened.
+pub fn close_files_on_exec() {
+    close_fds::set_fds_cloexec_threadsafe(3, &[]);
+}
+
 /// Children inherit the core size limit, but it is only advisory if the system pipes dumps to a program. Clearing the
 /// dumpable flag always works, and also stops other processes of the same user from tracing this one. Neither call
 /// needs privileges, so neither can fail.

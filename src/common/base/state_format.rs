@@ -21,6 +21,9 @@ pub const OLDEST_FORMAT: u32 = 1;
 pub const NEWEST_FORMAT: u32 = 2;
 /// The format from which the protections apply without settings. Older members would decide otherwise.
 pub const SAFE_DEFAULTS_FORMAT: u32 = 2;
+/// The format of version 1.0.0-rc.1, after which the numbers began again. Only its backups can be read, and no later
+/// format may have this number.
+pub const RC_1_FORMAT: u32 = 14;
 
 /// An environment variable for tests. If it is set, the program acts as a later version with one more format, so that
 /// a single build can go through an upgrade.
@@ -56,6 +59,12 @@ pub enum StateFormatError {
 impl ToMessage for StateFormatError {
     fn to_message(&self) -> Message {
         match self {
+            Self::Older { state, format: RC_1_FORMAT } => {
+                Message::new(format!("{} was written by ecconfigd 1.0.0-rc.1", state.display()))
+                    .note("nothing was changed")
+                    .hint("without a current backup, install that version again, and run `ecconfigd backup FILE`")
+                    .hint("with this version, move the directory's contents aside, and run `ecconfigd restore FILE`")
+            }
             Self::Older { state, format } => Message::new(format!(
                 "{} is in an older format ({format}), which this version cannot read",
                 state.display()
@@ -100,7 +109,9 @@ pub fn check(layout: &Layout) -> Result<(), StateFormatError> {
         return Ok(());
     }
     match read(layout) {
-        Ok(format) if format < OLDEST_FORMAT => Err(StateFormatError::Older { state, format }),
+        Ok(format) if format < OLDEST_FORMAT || format == RC_1_FORMAT => {
+            Err(StateFormatError::Older { state, format })
+        }
         Ok(format) if format > newest_format() => Err(StateFormatError::Newer { state, format }),
         Ok(_) => Ok(()),
         Err(source) => Err(StateFormatError::Unreadable { file, source }),

@@ -92,6 +92,9 @@ pub enum Action<'a> {
     ChangeSecretKeys(&'a str),
     /// Read the plaintexts of a subcluster's secrets.
     ReadSecrets(&'a str),
+    /// Read the edits and running options of a subcluster's nodes. Masking cannot recognize every password, so this takes
+    /// the same rights as [`Self::ReadSecrets`].
+    ReadUncommitted(&'a str),
 }
 
 /// What an account needs for an action.
@@ -153,6 +156,7 @@ impl<'a> Action<'a> {
             Self::EvictNode(name) => (WriterOf(name), "remove nodes or change their keys"),
             Self::ChangeSecretKeys(name) => (WriterOf(name), "create or destroy secret keys"),
             Self::ReadSecrets(name) => (WriterOf(name), "read secrets"),
+            Self::ReadUncommitted(name) => (WriterOf(name), "read what nodes have not committed"),
             Self::ManageAccounts => (Unrestricted, "manage accounts"),
             Self::CreateSubcluster => (Unrestricted, "create subclusters"),
             Self::SetOverride => (Unrestricted, "set CONFLICT or pin the leader"),
@@ -226,7 +230,10 @@ fn authorize_node(
         Action::ReadFiles(_) | Action::Push(_) if settings.cluster.keys_access_all_subclusters => {
             Ok(())
         }
-        Action::ReadFiles(wanted) | Action::Push(wanted) | Action::ReadSecrets(wanted) => {
+        Action::ReadFiles(wanted)
+        | Action::Push(wanted)
+        | Action::ReadSecrets(wanted)
+        | Action::ReadUncommitted(wanted) => {
             if [own, GLOBAL].contains(&wanted) {
                 Ok(())
             } else {

@@ -112,7 +112,8 @@ impl<'a> Actor<'a> {
             | Action::RegisterNode(name)
             | Action::EvictNode(name)
             | Action::ChangeSecretKeys(name)
-            | Action::ReadSecrets(name) => {
+            | Action::ReadSecrets(name)
+            | Action::ReadUncommitted(name) => {
                 if self.covers(name) {
                     return Ok(());
                 }

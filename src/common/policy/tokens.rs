@@ -57,7 +57,9 @@ impl TokenRequirement {
             ManageJoinTokens | RegisterNode(_) | RemoveNode | EvictNode(_) => {
                 Self::Permission(TokenPermission::RegisterNodes)
             }
-            ChangeSecretKeys(_) | ReadSecrets(_) => Self::Permission(TokenPermission::ReadSecrets),
+            ChangeSecretKeys(_) | ReadSecrets(_) | ReadUncommitted(_) => {
+                Self::Permission(TokenPermission::ReadSecrets)
+            }
             CreateSubcluster | DeleteSubcluster | SetOverride | ClearOverride(_) => Self::Login,
             ChangePassword
             | ChangeOwnTokens

@@ -403,7 +403,7 @@ fn channel_error(stanza: &Stanza<'_>, channel: &EventChannel) -> Option<&'static
             Some("stanza mail requires `to = ( \"ADDRESS\" )`")
         }
         EventChannel::Mail(mail)
-            if !mail.requires_tls && (has("ca_file") || has("password_file")) =>
+            if !mail.requires_tls() && (has("ca_file") || has("password_file")) =>
         {
             Some("ca_file and password_file require `starttls = required`")
         }

@@ -188,10 +188,11 @@ stanza! {
             choices: ACTIONS,
             default: ValidationAction::Warn,
         },
-        /// How to handle a change that commits a [private key](diagnostics.md#private-key) in clear text.
+        /// How to handle a change that commits a [private key](diagnostics.md#private-key) in clear text. With `refuse`,
+        /// `eccfg` stores it as a secret.
         "private_keys" => private_keys: ValidationAction = OneOf {
             choices: ACTIONS,
-            default: ValidationAction::Warn,
+            default: ValidationAction::Reject,
         },
         /// The [risks](diagnostics.md#risks) that reject a change unless a comment acknowledges them, regardless of
         /// `errors` and `warnings`.
@@ -206,8 +207,8 @@ stanza! {
     }
 }
 
-/// How validation handles an error or a warning.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// How validation handles an error or a warning. The strictest comes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ValidationAction {
     /// Rejects the change that introduces it.
     Reject,
@@ -546,16 +547,24 @@ stanza! {
             expected: "\"HOST\" or \"HOST:PORT\"",
         },
         /// Whether to use STARTTLS. If `required`, nothing is sent unless the relay's certificate is valid for `server`.
-        "starttls" => requires_tls: bool = OneOf {
-            choices: &[("required", true), ("off", false)],
-            default: false,
+        /// Mails contain diffs, so `auto` requires it unless the relay is on loopback.
+        "starttls" => starttls: Option<bool> = OneOf {
+            choices: &[("required", Some(true)), ("off", Some(false)), ("auto", None)],
+            default: None,
         },
-        /// A file with the certificate authorities to trust instead of the system's. Needs `starttls = required`.
+        /// A file with the certificate authorities to trust instead of the system's. Needs STARTTLS.
         "ca_file" => ca_file: Option<String> = FILE,
-        /// A file with the line `HOST USER:PASSWORD` for logging in to the relay. Needs `starttls = required`.
+        /// A file with the line `HOST USER:PASSWORD` for logging in to the relay. Needs STARTTLS.
         "password_file" => password_file: Option<String> = FILE,
         /// The events to send.
         "events" => events: Arc<[EventKind]> = EVENTS,
+    }
+}
+
+impl Mail {
+    /// Whether nothing is sent without STARTTLS.
+    pub fn requires_tls(&self) -> bool {
+        self.starttls.unwrap_or(self.server.as_ref().is_some_and(|relay| !relay.is_loopback()))
     }
 }
 

@@ -138,9 +138,12 @@ pub(crate) enum HostCommand {
         /// Replace the file even if it has what the server lacks, as a newer backup or one of another site does.
         #[arg(long)]
         force: bool,
+        /// Write the backup to /var/backups/ecconfigd, which keeps one for each of the last seven days. A timer does this.
+        #[arg(long, conflicts_with_all = ["force", "file"])]
+        daily: bool,
         /// The tar archive to create, or - for standard output.
-        #[arg(value_name = "FILE|-")]
-        file: PathBuf,
+        #[arg(value_name = "FILE|-", required_unless_present = "daily")]
+        file: Option<PathBuf>,
     },
     /// Check a backup or a state directory for corruption.
     ///

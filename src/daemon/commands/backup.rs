@@ -92,7 +92,7 @@ pub(crate) fn backup(
 }
 
 /// The state of a server that has a log.
-fn require_cut(args: &Args) -> Result<Cut, Failure> {
+pub(super) fn require_cut(args: &Args) -> Result<Cut, Failure> {
     let layout = args.layout();
     local_server::cut(args)?.ok_or_else(|| {
         if is_new_installation(&layout) {
@@ -115,7 +115,7 @@ fn would_lose(file: &Path, extra: &str) -> Failure {
     )
 }
 
-fn act_as_state_owner(layout: &Layout) -> Result<Option<files::ActingAsOwner>, Failure> {
+pub(super) fn act_as_state_owner(layout: &Layout) -> Result<Option<files::ActingAsOwner>, Failure> {
     let state = layout.state();
     files::act_as_owner_of(&state).map_err(|error| {
         Failure::config(
@@ -196,7 +196,7 @@ pub(crate) fn restore(
 
 fn print_advice_after_restore(layout: &Layout, mode: RestoreMode) {
     print::line(
-        "Nodes will revert the changes that were committed after this backup.\n\
+        "Nodes keep the changes that were committed after this backup. To bring those back, see `eccfg rollout`.\n\
          Passwords, tokens and node keys that were revoked after it are valid again.",
     );
     print::line("Restored the backup. Next, run `systemctl enable --now ecconfigd`.");
@@ -222,7 +222,7 @@ fn warn_of_pending_changes(layout: &Layout) {
     for name in state.subcluster_names() {
         let rollout = state.overrides_of(name).rollout;
         if rollout
-            .is_some_and(|rollout| rollout.stop().is_none() && rollout.released() != rollout.newest)
+            .is_some_and(|rollout| rollout.stop().is_none() && rollout.stable != rollout.newest)
         {
             print::warning(
                 Message::new(format!(

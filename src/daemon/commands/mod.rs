@@ -4,6 +4,7 @@ mod audit;
 mod backup;
 mod check;
 mod credentials;
+mod daily_backup;
 mod import_svn;
 mod local_server;
 mod members;
@@ -64,7 +65,8 @@ pub(super) fn run(
         HostCommand::Recover { force_new_cluster } => {
             printer.set_result(recover::recover(args, *force_new_cluster)?)
         }
-        HostCommand::Backup { file, force } => {
+        HostCommand::Backup { file: None, .. } => printer.set_result(daily_backup::run(args)?),
+        HostCommand::Backup { file: Some(file), force, .. } => {
             printer.set_result(backup::backup(args, file, *force, printer.wants_json())?)
         }
         HostCommand::Verify { target } => {

@@ -4,6 +4,7 @@ use ecconfigd_base::layout::Layout;
 use ecconfigd_base::message::Message;
 use ecconfigd_base::{audit, print};
 use ecconfigd_changes::settings_on_disk;
+use ecconfigd_notify::DeliveryFailure;
 use ecconfigd_notify::new_event;
 use ecconfigd_settings::SETTINGS_FILE;
 
@@ -38,8 +39,8 @@ pub(crate) fn send(layout: &Layout, name: &str) -> Result<(), Failure> {
     );
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(Failure::system)?;
-    let sent = runtime.block_on(ecconfigd_notify::send(receiver, event, |_| String::new()));
-    sent.map_err(|reason| {
+    let sent = runtime.block_on(ecconfigd_notify::send(receiver, &[], event, |_| String::new()));
+    sent.map_err(|DeliveryFailure { reason, .. }| {
         Failure::unavailable(format!("cannot deliver the test notification to {name:?}: {reason}"))
     })?;
     print::line(format_args!("Delivered a test notification to {name:?}."));

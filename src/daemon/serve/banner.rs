@@ -17,7 +17,8 @@ pub(crate) fn print(layout: &Layout, addresses: &[SocketAddr], fingerprint: Fing
     }
     let host = addresses.first().map_or("localhost".into(), host);
     let initial_passwords = layout.initial_passwords();
-    let password = if initial_passwords.exists() {
+    let passwords = std::fs::read_to_string(&initial_passwords).unwrap_or_default();
+    let password = if passwords.lines().any(|line| line.starts_with("admin ")) {
         format!("see {}", quoted(&initial_passwords))
     } else if layout.is_system() {
         "to set a new one, run `ecconfigd passwd admin`".to_owned()

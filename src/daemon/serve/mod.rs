@@ -63,6 +63,7 @@ fn start_and_run(
     state_directory::guard(&layout)?;
     let OpenedState { mut lock, certificate, store, runtime, port, log } = OpenedState::open(args)?;
     first_start::create_repositories(&store, &log)?;
+    state_directory::mark_host(&layout);
     if args.witness && !log.is_witness() {
         tracing::warn!(
             "--witness is set, but this server is standalone and serves clients; once it is a cluster member, run \

@@ -66,6 +66,7 @@ impl OpenedState {
     /// Like [`Self::open`], for a process that already holds the lock.
     pub(crate) fn with_lock(args: &Args, lock: ServerLock) -> Result<Self, Failure> {
         let layout = args.layout();
+        state_directory::check_not_lost(&layout)?;
         check_log_is_readable(&layout).map_err(Failure::config)?;
         state_format::current(&layout)
             .and_then(|format| state_format::record(&layout, format))

@@ -6,6 +6,7 @@ use std::{fs, process};
 use ecconfigd_base::files::{self, Unavailable};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::message::Message;
+use ecconfigd_replication::is_new_installation;
 
 use crate::daemon::failure::Failure;
 use crate::daemon::logging;
@@ -24,28 +25,51 @@ pub(crate) fn check_available(layout: &Layout) -> Result<(), Failure> {
     })
 }
 
-/// Starts watching the state directory, and exits the process as soon as it is replaced.
+/// Fails if this host has had a site, and a start would create another.
 ///
 /// # Errors
-/// If the directory was replaced during the previous run and now holds no data.
+/// A temporary failure, so that the server starts by itself once a disk is mounted.
+pub(crate) fn check_not_lost(layout: &Layout) -> Result<(), Failure> {
+    let marker = layout.site_marker();
+    let has_repositories =
+        fs::read_dir(layout.repositories()).is_ok_and(|mut entries| entries.next().is_some());
+    // An interrupted restore has recorded the format, and the start completes it.
+    let has_data =
+        !is_new_installation(layout) || has_repositories || layout.state_format().exists();
+    if !marker.exists() || has_data {
+        return Ok(());
+    }
+    Err(Failure::temporary(
+        Message::new(format!(
+            "{} has no data, but this host has had a site",
+            layout.state().display()
+        ))
+        .note("if its disk is not mounted, mount it")
+        .hint(format!(
+            "to restore a backup, stop ecconfigd and run `ecconfigd restore {}/FILE`",
+            layout.backups().display()
+        ))
+        .hint(format!("to start anew, or before `eccfg join HOST`, run `rm {}`", marker.display())),
+    ))
+}
+
+/// Records that this host has a site, for [`check_not_lost`].
+pub(crate) fn mark_host(layout: &Layout) {
+    let marker = layout.site_marker();
+    let create = || marker.parent().map_or(Ok(()), fs::create_dir_all).and(fs::write(&marker, ""));
+    if !marker.exists()
+        && let Err(error) = create()
+    {
+        tracing::warn!(
+            "cannot create {}, so an unmounted disk would be taken for a new installation: {error}",
+            marker.display()
+        );
+    }
+}
+
+/// Starts watching the state directory, and exits the process as soon as it is replaced.
 pub(crate) fn guard(layout: &Layout) -> Result<(), Failure> {
     let state = layout.state();
-    // The exiting server leaves this file for the next start, outside the directory that was replaced.
-    let marker = layout.runtime().join("state-replaced");
-    if marker.exists() && !layout.accounts().exists() {
-        return Err(Failure::temporary(
-            Message::new(format!(
-                "{} was replaced while the server was running, and now contains no data",
-                state.display()
-            ))
-            .hint("mount or restore it")
-            .hint(format!(
-                "to start with a new, empty installation, run `rm {}`",
-                marker.display()
-            )),
-        ));
-    }
-    let _ = fs::remove_file(&marker);
     let failure = Failure::temporary(
         Message::new(format!(
             "{} was moved, unmounted or covered by a mount while the server was running",
@@ -56,8 +80,6 @@ pub(crate) fn guard(layout: &Layout) -> Result<(), Failure> {
     );
     // A graceful shutdown would save this server's state into the other directory.
     let exit = move || {
-        // If the runtime directory is missing, systemd is not in use and will not restart the server.
-        let _ = fs::write(marker, "");
         let _ = failure.report();
         logging::flush();
         process::exit(failure.code().into());

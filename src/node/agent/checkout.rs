@@ -28,7 +28,7 @@ const MAX_LISTED: usize = 3;
 pub struct AllowedHistory {
     /// Earlier revisions of the same history, to which a stopped rollout returns.
     pub ancestors: bool,
-    /// Those of a server that has lost history, as after a restore from backup.
+    /// Those of a server that has lost history, as after a restore from backup. Only a person can allow that.
     pub lost: bool,
 }
 
@@ -102,11 +102,8 @@ pub fn fetch_release(
         if is_known && !is_unrelated {
             continue;
         }
-        // A server that was reinstalled, or cloned from an image, and not restored would replace the configuration of
-        // every node with the templates. Only a person can accept that.
-        let is_other_site = is_unrelated || !has_change_in_common(working_copy, &commits)?;
         let subcluster = &checkout.subcluster;
-        if !allowed.lost || (is_other_site && !update.mode.allows_older) {
+        if !allowed.lost {
             return Err(Error::Older { server: server.clone(), subcluster: subcluster.clone() });
         }
         // The node may hold the only copy of the revision that it leaves.
@@ -246,17 +243,4 @@ fn is_unrelated(
         return Ok(false);
     }
     Ok(checkout.repository.merge_base(commit, working_copy.head(checkout)?).is_err())
-}
-
-/// Whether one of `commits` shares more than revision 1 with the checked-out commit of its repository.
-fn has_change_in_common(working_copy: &WorkingCopy, commits: &[Oid]) -> Result<bool, Error> {
-    for (checkout, &commit) in working_copy.checkouts.iter().zip(commits) {
-        let repository = &checkout.repository;
-        let base = repository.merge_base(commit, working_copy.head(checkout)?);
-        let base = base.and_then(|base| repository.find_commit(base));
-        if base.is_ok_and(|base| base.parent_count() > 0) {
-            return Ok(true);
-        }
-    }
-    Ok(false)
 }

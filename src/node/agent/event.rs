@@ -38,6 +38,8 @@ pub enum AgentEvent<'a> {
     TemplatesNotLoaded,
     /// The node is held, and so gets no newer revisions.
     NodeHeld,
+    /// The node is held, because its release is from a history that the servers have lost.
+    NodeAhead { subcluster: &'a str },
     /// The files of a release have been checked out.
     FilesUpdated { updated: &'a UpdatedFiles, is_new_release: bool },
     /// The working copy is at these revisions.

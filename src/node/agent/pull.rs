@@ -74,8 +74,8 @@ pub fn pull_through_rollout(
 }
 
 /// Updates the working copy from the first server that can serve it. The node moves to an older revision only if no
-/// server has its current one, and then only with `--allow-older` or, in an automatic update, when a majority of the
-/// cluster has nothing newer. The same applies to an assignment that is older than one that the node has seen.
+/// server has its current one, and a person has allowed that, here or on the servers. It accepts an assignment that is
+/// older than one that it has seen if a majority of the cluster has nothing newer.
 ///
 /// # Errors
 /// [`Error::Refused`] if the user has to act first, as on a conflict; [`Error::Rejected`] if the new files fail on

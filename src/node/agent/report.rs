@@ -89,6 +89,10 @@ fn build(
         None if reloads => AgentReport { checked_out: current, updates, ..AgentReport::default() },
         None => AgentReport { has_mail_server: false, updates, ..AgentReport::running(current) },
     };
+    // That assignment was for another subcluster, so the servers would take this node to be ahead of them.
+    if working_copy.is_moving() {
+        agent.handled = None;
+    }
     // The checks from before a boot say nothing about the mail server now.
     if reloads && record.boot != moment::boot() {
         agent.health = NodeHealth::Unknown;
@@ -113,7 +117,7 @@ fn build(
     // cause is no longer an error, but the list of nodes still shows it for those that have stopped the rollout.
     let (error, failure) = match (record.failure.as_ref().or(record.write_error.as_ref()), cause) {
         (Some(error), _) => (Some(error.clone()), record.failure_details.clone()),
-        (None, Some(cause)) => (Some(one_line(&cause)), Some(Box::new(cause))),
+        (None, Some(cause)) => (Some(cause.one_line()), Some(Box::new(cause))),
         (None, None) => (None, record.causes.last().map(|(_, cause)| Box::new(cause.clone()))),
     };
     // An unreadable `environment` file is reported as the node's failure.
@@ -273,18 +277,16 @@ pub fn record_failure(record: &mut AgentState, error: Option<&Error>) {
         _ => None,
     };
     record.failure = match (&details, error) {
-        (Some(failure), _) => Some(one_line(failure)),
+        (Some(failure), _) => Some(failure.one_line()),
         (None, None | Some(Error::Rejected { .. })) => None,
         (None, Some(error @ Error::FailingEdits(failure))) => {
+            // Every account can read this line, and the output may quote the edits.
+            let failure = NodeFailure { may_quote_secrets: true, ..NodeFailure::clone(failure) };
             Some(format!("{}: {}", error.to_message().summary(), failure.cause()))
         }
         (None, Some(error)) => Some(error.to_message().without_notes().one_line()),
     };
     record.failure_details = details.map(Box::new);
-}
-
-fn one_line(failure: &NodeFailure) -> String {
-    format!("{}: {}", failure.summary(), failure.cause())
 }
 
 /// Clears the last failure and notifies the server once nothing blocks the newest revision. Otherwise `eccfg nodes`

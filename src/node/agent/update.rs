@@ -55,7 +55,8 @@ pub enum UpdateResult {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum OlderRevision {
     Rejected,
-    /// Accepted if a majority of the cluster has nothing newer. An older revision also needs an automatic update.
+    /// An assignment is accepted if a majority of the cluster has nothing newer. An older revision also needs a person's
+    /// decision, which the assignment brings.
     AcceptedIfConfirmed,
     Accepted,
 }
@@ -182,13 +183,12 @@ impl<'a> Update<'a> {
             response = self.request_assignment(remote, working_copy, older)?;
             health = check_health(&locked_state);
         }
-        let is_trusted = response.is_confirmed || older == OlderRevision::Accepted;
         if is_node {
+            let is_trusted = response.is_confirmed || older == OlderRevision::Accepted;
             let server = ServerContact { remote, response: &response, is_trusted };
             return run::execute(self, Some(server), working_copy, &lock, health);
         }
-        let allowed =
-            AllowedHistory { ancestors: false, lost: self.accepts_lost_history(is_trusted) };
+        let allowed = AllowedHistory { ancestors: false, lost: older == OlderRevision::Accepted };
         update_checkout(self, remote, working_copy, &lock, response.assignment.release, allowed)
     }
 
@@ -219,18 +219,15 @@ impl<'a> Update<'a> {
         !self.mode.is_automatic && self.pull_wait.get().is_none()
     }
 
-    /// Whether to follow a server that has lost history. `is_trusted` means that a majority or the user confirms it.
-    pub fn accepts_lost_history(&self, is_trusted: bool) -> bool {
-        is_trusted && (self.mode.is_automatic || self.mode.allows_older)
-    }
-
     /// Tells a user whose pull has changed nothing why the node may lack the latest revision.
     pub fn explain_assignment(&self, working_copy: &WorkingCopy, assignment: &Assignment) {
-        if assignment.is_held {
+        let subcluster = &working_copy.own_checkout().subcluster;
+        if assignment.is_held && !assignment.lost.is_empty() {
+            self.context.emit(AgentEvent::NodeAhead { subcluster });
+        } else if assignment.is_held {
             self.context.emit(AgentEvent::NodeHeld);
         } else if assignment.is_stopped() {
-            self.context
-                .emit(AgentEvent::HeldBack { subcluster: &working_copy.own_checkout().subcluster });
+            self.context.emit(AgentEvent::HeldBack { subcluster });
         }
     }
 

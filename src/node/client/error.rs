@@ -86,6 +86,7 @@ pub enum ConnectionError {
     ClosedAfterHandshake(Address),
     NotHttp(Address),
     NotEcconfigd(Address),
+    Standalone(Address),
     ResponseTimeout {
         server: Address,
         timeout: Duration,
@@ -111,6 +112,11 @@ impl ToMessage for ConnectionError {
             Self::NoServer => {
                 Message::new("no configuration server is set: check repo= in cluster.boot")
             }
+            Self::Standalone(server) => Message::new(format!(
+                "{server} is standalone, but this node knows it as a member of a cluster"
+            ))
+            .hint("if it runs on an old disk or backup, run `eccfg join HOST` on it")
+            .hint(format!("if it has replaced the cluster, run `eccfg relocate {server}` here")),
             Self::NoneReachable(errors) => {
                 on_every_server("cannot connect to any configuration server", errors)
             }

@@ -104,6 +104,11 @@ impl Remote {
         self.client.known_members = Some(known);
     }
 
+    /// Fails each request if the server says that it is standalone. It needs [`Self::track_members`].
+    pub fn require_cluster(&mut self) {
+        self.client.requires_cluster = true;
+    }
+
     /// The member list, if the server has sent one since the last call.
     pub fn take_members(&mut self) -> Option<String> {
         self.client.new_members.take()

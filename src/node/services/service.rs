@@ -10,6 +10,7 @@ use std::process::Command;
 use ecconfigd_base::files::{if_present, is_controlled_by_root};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::message::Message;
+use ecconfigd_base::process::close_files_on_exec;
 use ecconfigd_base::service_files::is_ignored;
 use rustix::fs::{MemfdFlags, memfd_create};
 use serde::{Deserialize, Serialize};
@@ -213,6 +214,7 @@ impl ManagedService {
         stdin.write_all(input.as_bytes())?;
         stdin.rewind()?;
 
+        close_files_on_exec();
         let mut command = Command::new("timeout");
         command.args(["-k", "5", TIMEOUT_SECONDS, "/bin/sh", "-c", &format!("umask 022; {line}")]);
         command.env_clear().env("PATH", format!("{PATH}:{}", self.scripts.display()));

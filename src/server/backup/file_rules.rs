@@ -9,14 +9,13 @@ pub(super) const FORMAT: &str = "ecconfigd-backup/format.json";
 pub(super) const MANIFEST: &str = "ecconfigd-backup/manifest.json";
 
 /// Files below [`STATE`] that only the server may read.
-pub(super) const PRIVATE: [&str; 10] = [
+pub(super) const PRIVATE: [&str; 9] = [
     INITIAL_STATE,
     "secret-keys",
     "logins",
     "audit-notes",
     "accounts",
     "node-keys",
-    "initial-passwords",
     "repo/svn-auth.htdigest",
     "apache/server.key",
     INTRODUCTION,
@@ -51,6 +50,8 @@ pub(super) fn rule_for(path: &str) -> Option<FileRule> {
     }
     let within = path.strip_prefix(STATE)?.strip_prefix('/')?;
     if PRIVATE.contains(&within)
+        // Only earlier versions have archived it.
+        || within == "initial-passwords"
         || within.strip_prefix("audit/").is_some_and(AuditIndex::is_file_name)
     {
         return small(0o600);

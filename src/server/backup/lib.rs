@@ -18,6 +18,7 @@ mod checksum;
 mod create;
 mod error;
 mod file_rules;
+mod format_14;
 mod manifest;
 mod reader;
 mod replace;

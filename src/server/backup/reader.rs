@@ -7,7 +7,7 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use ecconfigd_base::message::Message;
-use ecconfigd_base::state_format::{OLDEST_FORMAT, newest_format};
+use ecconfigd_base::state_format::{OLDEST_FORMAT, RC_1_FORMAT, newest_format};
 use ecconfigd_repository::SubclusterName;
 use serde::de::DeserializeOwned;
 use tar::{Archive, Entries, EntryType};
@@ -45,6 +45,8 @@ pub(super) struct Reader<'a, R: Read> {
     pub(super) format: ArchiveFormat,
     files: BTreeMap<String, Checksum>,
     count: usize,
+    /// Whether version 1.0.0-rc.1 has written it. `format` then describes it as converted.
+    is_rc_1: bool,
 }
 
 impl<'a, R: Read> Reader<'a, R> {
@@ -69,17 +71,28 @@ impl<'a, R: Read> Reader<'a, R> {
         }
 
         // The format number is checked first, because the header of another format may not parse.
-        let (header, sum) = json::<serde_json::Value>(first, file_rules::FORMAT)?;
+        let (mut header, sum) = json::<serde_json::Value>(first, file_rules::FORMAT)?;
+        let is_rc_1 = header["format"] == RC_1_FORMAT;
+        if is_rc_1 {
+            header["format"] = OLDEST_FORMAT.into();
+            header["position"] = serde_json::json!({ "epoch": 0, "index": 0, "heads": {} });
+        }
         check_format(&header)?;
         let format = serde_json::from_value(header)
             .map_err(|error| not_a_backup(&format!("{}: {error}", file_rules::FORMAT)))?;
         let files = [(file_rules::FORMAT.to_owned(), sum)].into();
-        Ok(Self { entries, format, files, count: 1 })
+        Ok(Self { entries, format, files, count: 1, is_rc_1 })
     }
 
     /// Extracts all files below `dir`, which must be empty, and compares them with the manifest.
     pub(super) fn extract(self, dir: &Path) -> Result<Manifest, Error> {
+        let is_rc_1 = self.is_rc_1;
         let manifest = self.read(dir)?;
+        if is_rc_1 {
+            let failed =
+                |error| Error::Corrupt(format!("cannot convert it from format 14: {error}").into());
+            super::format_14::convert(&dir.join(STATE)).map_err(failed)?;
+        }
         let live = manifest.subclusters.keys().map(|name| (LIVE, name));
         for (parent, name) in live.chain(manifest.deleted.keys().map(|name| (DELETED, name))) {
             let bad = || {

@@ -58,6 +58,8 @@ pub struct App {
     pub drain: Drain,
     /// The directory in which request bodies, prepared commits and copies of large files are spooled.
     pub spool_dir: PathBuf,
+    /// See [`Layout::backup_failure`].
+    backup_failure: PathBuf,
     pub(crate) repositories_dir: PathBuf,
     /// Threads for blocking work.
     pub pools: Pools,
@@ -212,6 +214,11 @@ impl ClusterFacts for App {
 }
 
 impl App {
+    /// A warning if the last daily backup has failed. It looks at a file in memory, so it does not wait for a disk.
+    pub fn backup_warning(&self) -> Option<&'static str> {
+        self.backup_failure.exists().then_some("the last daily backup has failed")
+    }
+
     /// Loads the settings and the saved node reports. Blocks.
     ///
     /// # Errors
@@ -229,6 +236,7 @@ impl App {
             tls,
             drain,
             spool_dir: layout.spool(),
+            backup_failure: layout.backup_failure(),
             repositories_dir: layout.repositories(),
             pools: Pools::default(),
             quotas: Quotas::default(),

@@ -214,6 +214,11 @@ impl Caller {
         app.authorize(self.actor(), action).is_ok()
     }
 
+    /// Whether the caller may read the branch `running` of a subcluster.
+    pub fn sees_uncommitted(&self, app: &App, subcluster: &str) -> bool {
+        self.may(app, Action::ReadUncommitted(subcluster))
+    }
+
     pub(crate) fn credential(&self) -> Credential {
         match (&self.node, &self.token) {
             (Some(node), _) => node.credential(),

@@ -23,7 +23,7 @@ use std::time::Duration;
 use ecconfigd_api::Event;
 use ecconfigd_base::message::shorten;
 use ecconfigd_base::print::printable_char;
-use ecconfigd_settings::{EventChannel, EventReceiver};
+use ecconfigd_settings::{EventChannel, EventReceiver, Mail};
 
 pub use self::event::new_event;
 
@@ -34,20 +34,46 @@ const MAX_FILE: u64 = 1 << 20;
 /// Maximum length of an error, in characters. It may quote the receiver.
 const MAX_REASON: usize = 300;
 
-/// Makes one attempt to send an event. `details` is only called for mail, and may block.
-///
-/// # Errors
-/// The reason that delivery failed, on one line and without secrets.
+/// Why an attempt has failed, and what the next one has to respect.
+#[derive(Debug, Default)]
+pub struct DeliveryFailure {
+    /// On one line, and without secrets.
+    pub reason: String,
+    /// How long the receiver has asked to be left alone.
+    pub retry_after: Duration,
+    /// The recipients who have got the mail, although another has not.
+    pub served: Vec<String>,
+}
+
+impl From<String> for DeliveryFailure {
+    fn from(reason: String) -> Self {
+        Self { reason, ..Self::default() }
+    }
+}
+
+/// Makes one attempt to send an event, except to the recipients that earlier ones have `served`. `details` is only
+/// called for mail, and may block.
 pub async fn send(
     receiver: &EventReceiver,
+    served: &[String],
     event: Event,
     details: impl FnOnce(&Event) -> String + Send + 'static,
-) -> Result<(), String> {
+) -> Result<(), DeliveryFailure> {
     let sent = match receiver.channel.clone() {
         EventChannel::Webhook(to) => webhook::send(to, &event).await,
-        EventChannel::Mail(to) => blocking(move || mail::send(&to, &event, &details(&event))).await,
+        EventChannel::Mail(mail) => {
+            let others = mail.to.iter().filter(|to| !served.contains(&to.email.to_string()));
+            let mail = Mail { to: others.cloned().collect(), ..mail };
+            if mail.to.is_empty() {
+                return Ok(());
+            }
+            blocking(move || Ok(mail::send(&mail, &event, &details(&event)))).await?
+        }
     };
-    sent.map_err(|reason| printable_line(&reason, MAX_REASON))
+    sent.map_err(|failure| DeliveryFailure {
+        reason: printable_line(&failure.reason, MAX_REASON),
+        ..failure
+    })
 }
 
 /// Replaces control characters, including line breaks, and shortens the text to `max_chars`.

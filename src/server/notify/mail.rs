@@ -11,7 +11,7 @@ use lettre::transport::smtp::extension::ClientId;
 use lettre::{Message, SmtpTransport, Transport};
 
 use super::event::full_text;
-use super::{Event, TIME_LIMIT, printable_line, read};
+use super::{DeliveryFailure, Event, TIME_LIMIT, printable_line, read};
 
 const SMTP_PORT: u16 = 25;
 /// How many characters of the event's text go into the subject. It also limits the names of mailboxes.
@@ -26,13 +26,13 @@ const MAX_PASSWORD_FILE: usize = 8 << 10;
 const LOGIN_FAILURES: [u16; 4] = [530, 534, 535, 538];
 
 /// Sends the event as a mail message. Blocks.
-pub(super) fn send(mail: &Mail, event: &Event, details: &str) -> Result<(), String> {
+pub(super) fn send(mail: &Mail, event: &Event, details: &str) -> Result<(), DeliveryFailure> {
     let (host, port) = match &mail.server {
         Some(relay) => (relay.host.as_str(), relay.port.unwrap_or(SMTP_PORT)),
         None => ("localhost", SMTP_PORT),
     };
     let mut transport = SmtpTransport::builder_dangerous(host).port(port).timeout(Some(TIME_LIMIT));
-    if mail.requires_tls {
+    if mail.requires_tls() {
         transport = transport.tls(Tls::Required(tls(mail, host)?));
         if let Some(path) = &mail.password_file {
             let login = login(&read(path)?, host, port);
@@ -47,11 +47,22 @@ pub(super) fn send(mail: &Mail, event: &Event, details: &str) -> Result<(), Stri
     let Err(error) = transport.send(&message) else { return Ok(()) };
     // Repeating a failed login for each recipient could lock the account.
     let is_login = error.status().is_some_and(|code| LOGIN_FAILURES.contains(&code.into()));
-    let may_be_one_recipient = error.is_permanent() && !is_login && mail.to.len() > 1;
-    if may_be_one_recipient && send_to_each(&transport, &message) {
-        return Ok(());
+    if error.status().is_some() && !is_login && mail.to.len() > 1 {
+        let (served, deferral) = send_to_each(&transport, &message);
+        if let Some(deferral) = deferral {
+            return Err(DeliveryFailure { served, ..format!("{host}:{port}: {deferral}").into() });
+        } else if !served.is_empty() {
+            return Ok(());
+        }
     }
-    Err(format!("{host}:{port}: {error}"))
+    let is_default_tls =
+        mail.starttls.is_none() && mail.requires_tls() && (error.is_tls() || error.is_client());
+    let hint = if is_default_tls {
+        "; set ca_file, or `starttls = off` to send diffs in clear text"
+    } else {
+        ""
+    };
+    Err(format!("{host}:{port}: {error}{hint}").into())
 }
 
 fn tls(mail: &Mail, host: &str) -> Result<TlsParameters, String> {
@@ -145,23 +156,32 @@ fn has_valid_lines(message: &[u8]) -> bool {
     text.split("\r\n").all(|line| line.len() <= MAX_LINE && !line.contains(['\r', '\n']))
 }
 
-/// Sends to each recipient separately, because lettre gives up at the first rejection. Returns whether any succeeded.
-fn send_to_each(transport: &SmtpTransport, message: &Message) -> bool {
+/// Sends to each recipient separately, because lettre gives up at the first rejection. Returns those who have got the
+/// message, and why another is worth a retry.
+fn send_to_each(transport: &SmtpTransport, message: &Message) -> (Vec<String>, Option<String>) {
     let all = message.envelope();
-    let mut is_sent = false;
+    let mut served = Vec::new();
+    let mut deferral = None;
     for to in all.to() {
         let envelope = Envelope::new(all.from().cloned(), vec![to.clone()])
             .expect("the envelope has a recipient");
         match transport.send_raw(&envelope, &message.formatted()) {
-            Ok(_) => is_sent = true,
-            Err(error) => tracing::warn!("cannot deliver a notification to {to}: {error}"),
+            Ok(_) => served.push(to.to_string()),
+            Err(error) if error.is_permanent() => {
+                tracing::warn!("cannot deliver a notification to {to}: {error}")
+            }
+            Err(error) => deferral = Some(format!("{to}: {error}")),
         }
     }
-    is_sent
+    (served, deferral)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::io::{BufRead, BufReader, Write};
+    use std::net::TcpListener;
+    use std::sync::mpsc;
+
     use super::*;
 
     #[test]
@@ -174,6 +194,67 @@ mod tests {
             assert!(has_valid_lines(&message(&mail, &event, text).unwrap().formatted()));
         }
         assert!(!has_valid_lines(b"a\r.\r\n") && !has_valid_lines(b"a\n"));
+    }
+
+    /// Serves SMTP without STARTTLS, defers `busy@`, and returns its port and the recipients of each message.
+    fn relay() -> (u16, mpsc::Receiver<Vec<String>>) {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let port = listener.local_addr().unwrap().port();
+        let (sender, receiver) = mpsc::channel();
+        std::thread::spawn(move || {
+            for mut stream in listener.incoming().flatten() {
+                let _ = stream.write_all(b"220 test\r\n");
+                let mut recipients = Vec::new();
+                let mut is_in_data = false;
+                for line in
+                    BufReader::new(stream.try_clone().unwrap()).lines().map_while(Result::ok)
+                {
+                    let reply = match line.as_str() {
+                        "." => {
+                            sender.send(std::mem::take(&mut recipients)).map_or("554", |()| "250")
+                        }
+                        _ if is_in_data => continue,
+                        "DATA" => "354",
+                        _ if line.contains("<busy@") => "450",
+                        _ => "250",
+                    };
+                    recipients.extend(
+                        line.strip_prefix("RCPT TO:").filter(|_| reply == "250").map(str::to_owned),
+                    );
+                    is_in_data = reply == "354";
+                    let _ = write!(stream, "{reply} test\r\n");
+                }
+            }
+        });
+        (port, receiver)
+    }
+
+    #[test]
+    fn deferred_recipient_does_not_keep_the_mail_from_the_others() {
+        let (port, received) = relay();
+        let to = ["busy@example.com", "free@example.com"].map(|to| to.parse().unwrap());
+        let server = Some(format!("127.0.0.1:{port}").parse().unwrap());
+        let mail = Mail { to: to.into(), server, ..Mail::default() };
+        let failure =
+            send(&mail, &Event { server: "cm1".into(), ..Event::default() }, "").unwrap_err();
+        assert!(failure.reason.contains("busy@example.com"), "{failure:?}");
+        assert_eq!(failure.served, ["free@example.com"]);
+        assert_eq!(Vec::from_iter(received.try_iter()), [["<free@example.com>"]]);
+    }
+
+    #[test]
+    fn only_a_relay_on_loopback_gets_mail_without_starttls_by_default() {
+        let requires_tls = |relay: Option<&str>, starttls| {
+            Mail { server: relay.map(|relay| relay.parse().unwrap()), starttls, ..Mail::default() }
+                .requires_tls()
+        };
+        assert!(requires_tls(Some("relay.example.com:25"), None) && requires_tls(None, Some(true)));
+        assert!(!requires_tls(Some("relay.example.com"), Some(false)));
+        assert!(
+            [None, Some("localhost"), Some("[::1]:25")]
+                .into_iter()
+                .all(|relay| !requires_tls(relay, None))
+        );
     }
 
     #[test]

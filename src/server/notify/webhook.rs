@@ -1,15 +1,17 @@
-//! Sends an event to a webhook in one request over verified TLS. Redirects are not followed, and only the status of
+//! Sends an event to a webhook in one request over verified TLS. Redirects are not followed, and only the head of
 //! the response is read.
 
 use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use data_encoding::HEXLOWER;
 use ecconfigd_settings::Webhook;
+use headers::{Date, Header};
 use hmac::{Hmac, KeyInit, Mac};
 use http_body_util::Full;
 use hyper::client::conn::http1;
-use hyper::header::{CONTENT_TYPE, HOST, USER_AGENT};
+use hyper::header::{CONTENT_TYPE, HOST, HeaderValue, RETRY_AFTER, USER_AGENT};
 use hyper::{Request, Uri};
 use hyper_util::rt::TokioIo;
 use ipnet::IpNet;
@@ -24,9 +26,12 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
 use super::event::full_text;
-use super::{Event, TIME_LIMIT, blocking, destination, read};
+use super::{DeliveryFailure, Event, TIME_LIMIT, blocking, destination, read};
 
-pub(super) async fn send(webhook: Webhook, event: &Event) -> Result<(), String> {
+/// A notification is abandoned after a day, and should get more than one further attempt.
+const MAX_RETRY_AFTER: Duration = Duration::from_hours(6);
+
+pub(super) async fn send(webhook: Webhook, event: &Event) -> Result<(), DeliveryFailure> {
     let allow = webhook.allow.clone();
     let event = event.clone();
     let (url, request, tls) = blocking(move || {
@@ -88,7 +93,7 @@ async fn exchange(
     request: Request<Full<Bytes>>,
     tls: ClientConfig,
     allow: &[IpNet],
-) -> Result<(), String> {
+) -> Result<(), DeliveryFailure> {
     let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
     let name =
         ServerName::try_from(host.to_owned()).map_err(|_| format!("invalid host name {host:?}"))?;
@@ -103,6 +108,39 @@ async fn exchange(
     // Dropping the set closes the connection, even if the peer is still sending.
     let mut running = JoinSet::new();
     running.spawn(connection);
-    let status = sender.send_request(request).await.map_err(failed)?.status();
-    if status.is_success() { Ok(()) } else { Err(format!("{host} returned {status}")) }
+    let response = sender.send_request(request).await.map_err(failed)?;
+    let status = response.status();
+    if status.is_success() {
+        return Ok(());
+    }
+    let retry_after =
+        response.headers().get(RETRY_AFTER).and_then(|value| delay(value, SystemTime::now()));
+    let retry_after = retry_after.unwrap_or_default().min(MAX_RETRY_AFTER);
+    Err(DeliveryFailure { retry_after, ..format!("{host} returned {status}").into() })
+}
+
+/// A `Retry-After` is a number of seconds or a date.
+fn delay(retry_after: &HeaderValue, now: SystemTime) -> Option<Duration> {
+    match retry_after.to_str().ok()?.parse() {
+        Ok(seconds) => Some(Duration::from_secs(seconds)),
+        Err(_) => SystemTime::from(Date::decode(&mut [retry_after].into_iter()).ok()?)
+            .duration_since(now)
+            .ok(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn retry_after_is_seconds_or_a_date() {
+        let now = SystemTime::UNIX_EPOCH + Duration::from_secs(1_800_000_000);
+        let seconds =
+            |text| delay(&HeaderValue::from_static(text), now).map(|delay| delay.as_secs());
+        assert_eq!(seconds("120"), Some(120));
+        assert_eq!(seconds("Fri, 15 Jan 2027 08:01:00 GMT"), Some(60));
+        assert_eq!(seconds("Fri, 15 Jan 2027 07:00:00 GMT"), None);
+        assert_eq!(seconds("soon"), None);
+    }
 }

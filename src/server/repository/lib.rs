@@ -43,6 +43,7 @@ pub use incoming::{Inbox, InlinePack, PackLimits, Quarantine, ReceiveOptions, ne
 pub use objects::changed_paths::{
     PathBudget, changed_between, changed_entries, changed_paths, entries_between,
 };
+pub use objects::large::LargeObjectGuard;
 pub use objects::{Blob, DirEntry, EntryKind, PathContent, ResolvedRevision, is_text, tree_walk};
 pub use refs::snapshot::ref_on_disk;
 pub use refs::{Head, RUNNING, RefValue, Snapshot, ref_names};

@@ -1,10 +1,11 @@
 """Moves, empties and reverts disks while clients commit, and then does what the messages ask of an administrator.
 
 Each round has one fault. Every acknowledged commit must survive it, unless it takes a standalone server or a majority
-back in time. Then the loss of each commit that a disk or the node still has must be reported.
+back in time. Then the loss of each commit that a disk or the node still has must be reported, and the node must keep its files.
 """
 
 import collections
+import json
 import random
 import re
 import subprocess
@@ -24,7 +25,7 @@ from member import PORT
 REGISTER = "east"
 REGISTERS = [REGISTER, SUBCLUSTER]
 CLIENTS = 3
-EX_OSERR, EX_CONFIG = 71, 78
+EX_OSERR, EX_TEMPFAIL, EX_CONFIG = 71, 75, 78
 # An action, a part of the state directory, and the number of servers.
 FAULTS = {
     1: [("move", "", 1), *((action, part, 1) for action in ("empty", "revert") for part in ("", "repo", "cluster"))],
@@ -71,7 +72,9 @@ class Round:
         self.offsets = {member: member.log_size() for member in self.members}
         # Once the site has gone back in time: when, and the commits that a disk or a backup still had.
         self.went_back, self.kept = None, set()
-        self.was_recovered = self.was_retried = False
+        self.was_recovered = self.was_node_ahead = False
+        # How many commits the writer had made when the node last caught up.
+        self.node_count = 0
 
     def run(self, action, part, victims):
         before = self._clone_all()
@@ -129,6 +132,11 @@ class Round:
         member.command("backup", backup)
         self._work()
         member.kill()
+        member.erase("*")
+        member.start()
+        until("the server exits without its data", member.has_exited)
+        if member.child.returncode != EX_TEMPFAIL or "ecconfigd restore" not in member.log_tail():
+            raise RuntimeError(f"{member.name} did not ask for a restore: {member.log_tail()}")
         member.erase()
         self._start([member])
         content = backup.read_bytes()
@@ -260,13 +268,25 @@ class Round:
     def _commit_for_node(self):
         self._commit()
         self._until("the node runs the commit", self._has_node_updated)
+        self.node_count = self.writer.count
 
     def _has_node_updated(self):
-        # The alert stops the rollout until a person retries it.
-        if self._is_node_named() and not self.was_retried:
-            self.node.admin("rollout", "retry")
-            self.was_retried = True
+        recent = [f"{self.writer.number} {count}" for count in range(self.node_count, self.writer.count + 1)]
+        # The file is empty while the mail server loads.
+        if self.node_count and (active := (self.node.root / "active").read_text()) not in ("", *recent):
+            raise RuntimeError(f"the node has gone back from {recent[0]} to {active}")
+        # A loss stops the rollout until a person retries it.
+        if self.went_back and (stop := self._stop()):
+            self.node.admin("rollout", "retry", "--allow-older")
+            self.was_node_ahead |= bool(stop.get("has_nodes_ahead"))
         return self.node.runs(f"{self.writer.number} {self.writer.count}")
+
+    def _stop(self) -> dict | None:
+        try:
+            status, body = self.cluster.request(self.members[0].number, "GET", f"/subclusters/{SUBCLUSTER}/rollout", 3)
+        except NoResponse:
+            return None
+        return json.loads(body).get("stop") if status == 200 else None
 
     def _is_node_named(self):
         return any(f"Node {self.node.name} has had a later assignment" in self._warnings(member) for member in self.members)
@@ -288,7 +308,7 @@ class Round:
     def _unreported(self, final):
         warnings = "\n".join(map(self._warnings, self.members))
         bundled = {commit for path in re.findall(r"git clone --branch boot (\S+\.bundle)", warnings) for commit in _clone(path)}
-        is_node_heard = self._is_node_named() or "creating a new site" in warnings
+        is_node_heard = self._is_node_named() or self.was_node_ahead
         lost = [op for op in self.history.of(PUSH, OK) if op.commit not in final[op.register]]
         _note(f"{len(lost)} commits lost, {sum(op.commit in bundled for op in lost)} of them in bundles")
         problems = []

@@ -202,6 +202,9 @@ class Member:
         shutil.copytree(self.state, self._backup, symlinks=True)
 
     def erase(self, part=""):
+        """Without a part, the host also forgets that it has had a site."""
+        if not part:
+            (self.root / "var/lib/ecconfigd-host/has-site").unlink(missing_ok=True)
         for path in self.state.glob(part or "*"):
             shutil.rmtree(path) if path.is_dir() and not path.is_symlink() else path.unlink()
 

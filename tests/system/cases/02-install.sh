@@ -87,4 +87,4 @@ check_code 1 "without systemd: the old server has exited" in_host test -e "/proc
 check "without systemd: the new server responds" live
 check "without systemd: purge" in_host dpkg --purge ecconfigd
 check_code 1 "without systemd: the server has exited" in_host pgrep -x ecconfigd
-check_code 1 "without systemd: the data is deleted" in_host test -e /var/ecconfigd
+check "without systemd: the data is kept" in_host test -e /var/ecconfigd

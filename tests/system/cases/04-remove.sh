@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Removal keeps the data, reinstallation reuses it, and a purge deletes it.
+# Removal and a purge keep the data, and reinstallation reuses it.
 . "${BASH_SOURCE[0]%/*}/../lib/case.sh"
 . lib/package.sh
 
@@ -37,12 +37,13 @@ check "the socket listens" is_active ecconfigd.socket
 check_output '^this is kept$' "the commit is still there" revision
 check_equal "$password" "$(password admin)" "the password is the same"
 
-check "purge" in_host dpkg --purge ecconfigd
+check "a backup" in_host systemctl start ecconfigd-backup.service
+check_output 'kept the backups in /var/backups/ecconfigd' "purge" in_host dpkg --purge ecconfigd
 check_code 7 "the port is closed" live
-check_equal "" "$(remains)" "no files or data remain"
+check_equal "" "$(remains | grep -v '^/var/\(backups/\)\?ecconfigd\(/\|$\)')" "only the data and the backups remain"
 check_equal "" "$(in_host systemctl list-units --all --no-legend --plain 'ecc*')" "systemd has forgotten the units"
 
 check "install after the purge" dpkg_install "$(package)"
 enable_socket
 check_within 10 "the server responds" live
-check "the passwords are new" [ "$(password admin)" != "$password" ]
+check_output '^this is kept$' "the commit has survived the purge" revision

@@ -173,12 +173,12 @@ check "cm3: join again" at cm3 join_again
 check_within 30 "all members are healthy voters" at cm1 members_are 3 3
 check_all_have five
 
-# Remove a member, and purge its data.
+# Remove a member, and purge its package.
 sed -i '/cm3/d' "$in_clone/msgc_server.conf"
 check "cm3 is removed from the peers" at cm2 commit "$in_clone" note.conf "cm3 leaves"
 check_within 30 "two are left" at cm1 members_are 2 2
 check "cm3: purge" at cm3 in_host dpkg --purge ecconfigd
-check_code 1 "cm3: nothing is left" at cm3 in_host test -e /var/ecconfigd
+check "cm3: its data is kept" at cm3 in_host test -e /var/ecconfigd
 check "the remaining two accept commits" at cm1 change six
 
 # One of the two is lost permanently.

@@ -52,6 +52,12 @@ check_within 60 "all members are healthy voters" at cm4 members_are 3 3
 for host in mta1 mta2; do
     check "$host: reconnect" at "$host" block 5
 done
+are_both_ahead() {
+    [ "$(in_host env ECCFG_PASSWORD="$secret" eccfg --username admin rollout | grep -c 'keeps a release')" = 2 ]
+}
+check_within 130 "the status names both nodes" at mta1 are_both_ahead
+check_nodes_have lost "it keeps its files"
+check "the lost commit is discarded" at mta1 in_host env ECCFG_PASSWORD="$secret" eccfg --username admin rollout retry --allow-older
 check_nodes_have saved "it has the restored revision"
 check "cm4: check the site" at cm4 block 6 "$secret"
 

@@ -130,6 +130,7 @@ impl NodeMemory {
             stable: release,
             withdrawn: WithdrawnRevisions::default(),
             is_held: false,
+            lost: Vec::new(),
             retries: 0,
             bake: 0,
             is_in_wave: false,

@@ -33,6 +33,9 @@ pub enum PlannerCommand {
         /// For a retry: whether the probe and the gates only report in its rollout.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         accepts: bool,
+        /// For a retry: whether the nodes that are ahead may lose their files.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        allows_older: bool,
         /// The administrator's account.
         by: String,
     },
@@ -105,6 +108,9 @@ pub enum CommandError {
     /// A retry was to accept a change that no comparison has stopped.
     #[error("nothing to accept: neither the SMTP probe nor a gate has stopped the rollout")]
     NothingToAccept,
+    /// A retry would take nodes back.
+    #[error("cannot retry: nodes keep a release that the servers have lost")]
+    NodesAhead,
     /// This node is not held.
     #[error("node {0} is not held")]
     NotHeld(String),
@@ -123,7 +129,15 @@ pub(super) fn execute(
     command: &PlannerCommand,
 ) -> Result<(), CommandError> {
     match command {
-        PlannerCommand::Control { subcluster, action, release, stop_time, accepts, by } => {
+        PlannerCommand::Control {
+            subcluster,
+            action,
+            release,
+            stop_time,
+            accepts,
+            allows_older,
+            by,
+        } => {
             let mut named = find(draft, subcluster)?;
             check_target(&named, *action, *release, *stop_time)?;
             match action {
@@ -139,6 +153,9 @@ pub(super) fn execute(
                     named.state.accepted = None;
                     named.state.carried_pause = None;
                     queue::start(&mut named, true, None);
+                }
+                RolloutAction::Retry if named.state.awaits_decision() && !allows_older => {
+                    return Err(CommandError::NodesAhead);
                 }
                 RolloutAction::Retry if *accepts => {
                     if !named.state.stop().is_some_and(RolloutStop::can_be_accepted) {

@@ -88,7 +88,8 @@ pub(super) fn update(draft: &mut SubclusterDraft<'_>) {
     let input = draft.input;
     if draft.state.epoch.log != input.epoch {
         draft.state.epoch = Epoch::first(input.epoch, draft.name, draft.state.stable.own.commit);
-        stops::stop_pending(draft, draft.state.released(), "a restore".to_owned());
+        draft.state.lost.spent_keys.clear();
+        stops::stop_pending(draft, "a restore".to_owned());
     }
 
     let mut later = input.nodes.of(draft.name).filter_map(|(_, node)| {
@@ -104,5 +105,6 @@ pub(super) fn update(draft: &mut SubclusterDraft<'_>) {
     epoch.spent_keys.insert(bucket_of(&key));
     draft.emit(RolloutEvent::WentBack(node.clone()));
     let by = format!("a report from {node} that the servers have lost changes");
-    stops::stop_pending(draft, draft.state.stable, by);
+    draft.state.lost.spent_keys.clear();
+    stops::stop_pending(draft, by);
 }

@@ -14,6 +14,8 @@
 //! | `planner` | one planning step: the inputs, the order of decisions, and the effects |
 //! | `queue` | when a rollout starts, is replaced, and ends |
 //! | `stops` | what a stop holds back, and what ends it |
+//! | `epoch` | how the servers notice that they have lost history |
+//! | `lost` | what happens to the nodes that are ahead of them |
 //! | `progress` | whether a node counts, and whether it has confirmed or failed |
 //! | `waves` | when a wave reaches more nodes, passes or fails |
 //! | `first_node` | which mail server goes first in the default plan, and what a manual pull gets |
@@ -29,6 +31,7 @@ mod command;
 mod epoch;
 mod first_node;
 mod gates;
+mod lost;
 mod nodes;
 mod outlook;
 mod plan;

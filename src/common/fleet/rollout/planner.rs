@@ -16,7 +16,7 @@ use super::nodes::{NodeObservation, NodeTable};
 use super::progress::{Tally, Timers};
 use super::state::{Rollout, RolloutState, RolloutStates, stable_global};
 use super::windows::TimeZones;
-use super::{plan, queue, status, stops, waves};
+use super::{lost, plan, queue, status, stops, waves};
 use crate::OFFLINE_AFTER;
 
 /// Everything that a planning step depends on.
@@ -39,6 +39,8 @@ pub struct PlannerInput<'a> {
     pub settings: &'a Settings,
     /// Whether the default plan and the gates apply without settings. A member of format 1 could not continue them.
     pub has_safe_defaults: bool,
+    /// Whether every member can store which nodes are ahead. One of format 1 would drop that.
+    pub can_store_losses: bool,
     /// The time zones of the maintenance windows in `settings`.
     pub zones: &'a TimeZones,
     /// The nodes' reports.
@@ -249,6 +251,9 @@ impl<'a> Draft<'a> {
         }
         draft.for_each(|mut subcluster| {
             epoch::update(&mut subcluster);
+            if input.can_store_losses {
+                lost::update(&mut subcluster);
+            }
             if input.is_clock_confirmed {
                 command::end_expired_holds(&mut subcluster);
             }
@@ -308,6 +313,7 @@ fn changes_assignments(before: &RolloutState, after: &RolloutState) -> bool {
     before.stable_assignment() != after.stable_assignment()
         || before.candidate() != after.candidate()
         || !before.held.keys().eq(after.held.keys())
+        || before.lost.kept != after.lost.kept
         || before.rollout.as_ref().zip(after.rollout.as_ref()).is_some_and(has_changed)
 }
 

@@ -16,7 +16,7 @@ use super::planner::{PlannerInput, RolloutEvent, SubclusterDraft};
 use super::progress::{Tally, Timers};
 use super::state::{CarriedPause, PAUSED_BY_GATES, Rollout, RolloutState, RolloutStates};
 use super::waves::{self, WaveDecision};
-use super::{plan, stops, windows};
+use super::{lost, plan, stops, windows};
 
 /// For how long commits can replace the candidate, except in the default plan, which allows one bake time. Later ones wait, so that a busy job cannot prevent a result.
 const REPLACEABLE_FOR: Duration = Duration::from_secs(600);
@@ -35,7 +35,9 @@ pub(super) fn follow_commits(draft: &mut SubclusterDraft<'_>) -> bool {
         apply_undo(draft, undo);
     }
     // A fix in `global` says nothing about a stop of this subcluster's own changes.
-    let is_shared = draft.state.stops.iter().all(stops::is_shared);
+    let is_shared = draft.state.stops.iter().all(|stop| {
+        stops::is_shared(stop) || stop.details.has_nodes_ahead && !lost::lacks(draft, draft.name)
+    });
     let mut retries = arrived.iter().filter(|change| change.options.retry);
     retries.any(|change| is_shared || change.part(draft.name).is_some())
 }
@@ -62,6 +64,7 @@ pub(super) fn step(draft: &mut SubclusterDraft<'_>, timers: &mut Timers) -> bool
         let was_idle = draft.state.stable == draft.state.newest && draft.state.rollout.is_none();
         draft.state.end_rollout(RolloutOutcome::Undone, input.now);
         draft.state.stable = draft.state.newest;
+        lost::discard_if_decided(draft.state);
         return !was_idle;
     }
 

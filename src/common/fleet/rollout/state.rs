@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use super::change::PendingChange;
 use super::epoch::Epoch;
+use super::lost::LostReleases;
 use super::plan::{self, Wave, bucket_of};
 
 /// Maximum number of finished rollouts that are remembered.
@@ -56,7 +57,7 @@ pub struct RolloutState {
     /// Whether a pending change has a part in `global`.
     pub(super) has_pending_global: bool,
     pub(super) rollout: Option<Rollout>,
-    /// The stops that hold back pending changes, oldest first.
+    /// The stops that hold back pending changes, oldest first, after the one for nodes that are ahead.
     pub(super) stops: Vec<Stop>,
     /// The revisions that have an undone change, or one whose stop has ended. Oldest first.
     pub(super) withdrawn: WithdrawnRevisions,
@@ -74,6 +75,8 @@ pub struct RolloutState {
     /// The pause of a rollout that has ended because one of its changes was taken back. The next one starts with it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) carried_pause: Option<CarriedPause>,
+    #[serde(default, skip_serializing_if = "LostReleases::is_empty")]
+    pub(super) lost: LostReleases,
     /// The held nodes, by lowercase name.
     pub(super) held: BTreeMap<String, NodeHold>,
     /// The last finished rollouts, newest first.
@@ -131,7 +134,7 @@ pub(super) struct StartedWave {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(super) struct Stop {
     pub(super) details: RolloutStop,
-    /// The stopped changes that are pending in this subcluster. There is at least one.
+    /// The stopped changes that are pending in this subcluster. Only a stop for nodes that are ahead has none.
     pub(super) changes: Vec<PendingChange>,
     /// The nodes of this subcluster whose failures caused the stop.
     pub(super) failed: BTreeSet<String>,
@@ -169,6 +172,7 @@ impl RolloutState {
             traffic_interval: None,
             accepted: None,
             carried_pause: None,
+            lost: LostReleases::default(),
             held: BTreeMap::new(),
             history: Vec::new(),
         }
@@ -193,11 +197,13 @@ impl RolloutState {
 
     /// The assignment of `node`, whose name must be lowercase. The caller adds the settings.
     ///
-    /// `report` matters only during a pause. The state does not list the nodes that have fetched the candidate, because
+    /// `report` matters only during a pause and for a node that is ahead. The state does not list the nodes that have fetched the candidate, because
     /// it would grow with their number.
     pub fn assignment(&self, node: &str, report: Option<&AgentReport>) -> Assignment {
         let mut assignment = Assignment { is_held: self.is_held(node), ..self.stable_assignment() };
-        if let Some(rollout) = self.rollout_of(node).filter(|_| !self.pause_holds(report)) {
+        let rollout = self.rollout_of(node).filter(|_| !self.pause_holds(report));
+        self.lost.add_to(&mut assignment, report, rollout.is_some() && !self.awaits_decision());
+        if let Some(rollout) = rollout {
             // Reaching a node does not change the stored generation, yet the node must be able to tell this assignment
             // from the earlier one, which a lagging server may still send.
             assignment.generation += 1;
@@ -244,6 +250,7 @@ impl RolloutState {
             stable: self.stable,
             withdrawn,
             is_held: false,
+            lost: Vec::new(),
             retries: self.retries,
             bake: self.bake,
             is_in_wave: false,

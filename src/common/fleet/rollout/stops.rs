@@ -5,7 +5,9 @@
 
 use std::collections::BTreeSet;
 
-use ecconfigd_api::{FailedNode, Release, RolloutOutcome, RolloutRecord, RolloutStop, WaveVerdict};
+use ecconfigd_api::{
+    FailedNode, NodeSample, Release, RolloutOutcome, RolloutRecord, RolloutStop, WaveVerdict,
+};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 
@@ -27,6 +29,18 @@ pub(super) enum StopCause {
     /// The most informative failures come first.
     Failed(Vec<FailedNode>),
     Gates(WaveVerdict),
+    /// These nodes have a release that the servers lack.
+    Ahead(Vec<FailedNode>),
+}
+
+impl Stop {
+    /// Names the nodes that have caused the stop, and keeps the details of the first `described`.
+    pub(super) fn name_nodes(&mut self, mut nodes: Vec<FailedNode>, described: usize) {
+        self.failed = nodes.iter().take(MAX_NAMED).map(|node| node.node.clone()).collect();
+        self.details.failed = nodes.len();
+        nodes.truncate(described);
+        self.details.nodes = nodes;
+    }
 }
 
 /// Stops the pending changes of the candidate or, if they still wait for a rollout, those of the newest release.
@@ -37,22 +51,31 @@ pub(super) fn stop_rollout(draft: &mut SubclusterDraft<'_>, cause: StopCause) {
     draft.state.end_rollout(RolloutOutcome::Stopped, draft.input.now);
 }
 
-/// Stops all changes after `base`. `by` stands in for an account in [`RolloutStop::aborted_by`], and must contain a
-/// space, because account names do not.
-pub(super) fn stop_pending(draft: &mut SubclusterDraft<'_>, base: Release, by: String) {
+/// Stops all pending changes. `by` stands in for an account in [`RolloutStop::aborted_by`], and must contain a space,
+/// because account names do not.
+pub(super) fn stop_pending(draft: &mut SubclusterDraft<'_>, by: String) {
     let newest = draft.input.newest(draft.name).unwrap_or(draft.state.newest);
-    stop(draft, base, newest, StopCause::Aborted { by });
+    stop(draft, draft.state.stable, newest, StopCause::Aborted { by });
 }
 
 /// Stops the changes from `base` to `release` that are not stopped yet, and ends the rollout if it has one of them.
-fn stop(draft: &mut SubclusterDraft<'_>, base: Release, release: Release, cause: StopCause) {
+pub(super) fn stop(
+    draft: &mut SubclusterDraft<'_>,
+    base: Release,
+    release: Release,
+    cause: StopCause,
+) {
     let mut changes = draft.input.log.pending(draft.name, base.id(), release.id()).to_vec();
     changes.retain(|change| !draft.state.stops.iter().any(|stop| change.is_among(&stop.changes)));
-    let Some(newest) = changes.last() else { return };
-    let mut rollout = draft.state.rollout.as_mut().filter(|rollout| !rollout.is_direct);
-    let mut details = RolloutStop {
+    let has_nodes_ahead = matches!(cause, StopCause::Ahead(_));
+    if changes.is_empty() && !has_nodes_ahead {
+        return;
+    }
+    let rollout = draft.state.rollout.as_mut();
+    let mut rollout = rollout.filter(|rollout| !rollout.is_direct && !has_nodes_ahead);
+    let details = RolloutStop {
         subcluster: draft.name.to_owned(),
-        change: newest.id,
+        change: changes.last().map_or(Id::ZERO, |newest| newest.id),
         changes: changes.len(),
         release,
         base,
@@ -62,25 +85,24 @@ fn stop(draft: &mut SubclusterDraft<'_>, base: Release, release: Release, cause:
         aborted_by: None,
         failed: 0,
         nodes: Vec::new(),
+        has_nodes_ahead,
         gates: None,
     };
-    let mut failed = BTreeSet::new();
+    let mut stop = Stop { details, changes, failed: BTreeSet::new() };
     match cause {
-        StopCause::Aborted { by } => details.aborted_by = Some(by),
-        StopCause::Failed(nodes) => {
-            failed.extend(nodes.iter().take(MAX_NAMED).map(|node| node.node.clone()));
-            details.failed = nodes.len();
-            details.nodes.extend(nodes.into_iter().take(MAX_DESCRIBED));
-        }
+        StopCause::Aborted { by } => stop.details.aborted_by = Some(by),
+        StopCause::Failed(nodes) => stop.name_nodes(nodes, MAX_DESCRIBED),
+        StopCause::Ahead(nodes) => stop.name_nodes(nodes, NodeSample::MAX_NAMES),
         StopCause::Gates(verdict) => {
             if let Some(rollout) = &mut rollout {
                 rollout.record_verdict(verdict.clone());
             }
-            details.gates = Some(Box::new(verdict));
+            stop.details.gates = Some(Box::new(verdict));
         }
     }
-    draft.emit(RolloutEvent::Stopped(details.clone()));
-    add(draft, Stop { details, changes, failed });
+    draft.emit(RolloutEvent::Stopped(stop.details.clone()));
+    add(draft, stop);
+    draft.state.stops.sort_by_key(|stop| !stop.details.has_nodes_ahead);
 }
 
 /// Gives a subcluster its copy of a stop, and ends its rollout if that has a stopped change.
@@ -159,7 +181,7 @@ fn release(state: &mut RolloutState, is_released: impl Fn(&PendingChange) -> boo
     for stop in &mut state.stops {
         released.extend(stop.changes.extract_if(.., |change| is_released(change)));
     }
-    state.stops.retain(|stop| !stop.changes.is_empty());
+    state.stops.retain(|stop| !stop.changes.is_empty() || stop.details.has_nodes_ahead);
     let own = released.iter().filter_map(|change| change.own).min();
     let global = released.iter().filter_map(|change| change.global).min();
     let next = state.accepted.unwrap_or(state.newest);
@@ -173,6 +195,7 @@ fn release(state: &mut RolloutState, is_released: impl Fn(&PendingChange) -> boo
 /// even if nothing is stopped.
 pub(super) fn retry(draft: &mut Draft<'_>, name: &str) {
     let Some(state) = draft.states.get_mut(name) else { return };
+    state.stops.retain(|stop| !stop.details.has_nodes_ahead);
     if state.stops.is_empty() {
         state.retries += 1;
     }

@@ -118,6 +118,7 @@ pub enum Code {
     InvalidJson,
     InvalidXml,
     PrivateKey,
+    Password,
     InvalidClusterBoot,
     InvalidEnvironment,
 }
@@ -158,7 +159,7 @@ impl Code {
 
     /// The codes that the author of a change has to acknowledge.
     pub fn risks() -> impl Iterator<Item = Self> {
-        Self::RISKS.iter().chain(Self::LOAD_FAILURES).copied()
+        Self::RISKS.iter().chain(Self::LOAD_FAILURES).copied().chain([Self::Password])
     }
 
     /// The one of [`Self::risks`] with this name.

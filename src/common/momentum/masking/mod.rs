@@ -35,11 +35,15 @@ pub fn contains_private_key(content: &[u8]) -> bool {
     !private_key_ranges(content).is_empty()
 }
 
+/// The byte ranges of the passwords and API tokens, in no particular order.
+pub fn password_ranges(content: &[u8]) -> Vec<Range<usize>> {
+    passwords::ranges(content).into_iter().chain(api_token_ranges(content)).collect()
+}
+
 /// The byte ranges to mask, in ascending order. None of them overlaps another, or splits a character or spans lines.
 pub fn masked_ranges(content: &[u8]) -> Vec<Range<usize>> {
     let mut ranges = private_key_ranges(content);
-    ranges.extend(passwords::ranges(content));
-    ranges.extend(api_token_ranges(content));
+    ranges.extend(password_ranges(content));
     ranges.sort_unstable_by_key(|range| range.start);
     ranges.dedup_by(|next, previous| {
         let overlaps = next.start < previous.end;

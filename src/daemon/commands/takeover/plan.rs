@@ -161,12 +161,19 @@ impl<'a> TakeoverPlan<'a> {
     /// Lists the accounts and write permissions as they will be after the takeover.
     pub(super) fn print_rights(&self) {
         let rights = &self.site.rights;
-        list(
-            rights
-                .accounts
-                .iter()
-                .map(|(line, role)| format!("{}: {role} (realm {:?})", line.user, line.realm)),
-        );
+        list(rights.accounts.iter().map(|(line, rights)| {
+            let limit = rights
+                .subclusters
+                .to_list()
+                .map(|_| format!(", limited to {}", rights.subclusters));
+            format!(
+                "{}: {}{} (realm {:?})",
+                line.user,
+                rights.role,
+                limit.unwrap_or_default(),
+                line.realm
+            )
+        }));
         list(rights.writers.iter().map(|rule| format!("in global/ecconfigd.conf: {rule}")));
         let created = rights.lacks_admin().then_some(ADMIN);
         let names =

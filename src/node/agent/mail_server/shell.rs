@@ -13,6 +13,7 @@ use std::{env, thread};
 use ecconfigd_api::{FailureStage, NodeFailure};
 use ecconfigd_base::files::check_visible;
 use ecconfigd_base::message::ToMessage;
+use ecconfigd_base::process::close_files_on_exec;
 use ecconfigd_base::time::timed;
 use ecconfigd_client::{PASSWORD_VARIABLE, TOKEN_VARIABLE};
 use ecconfigd_momentum::answers::reports_failure;
@@ -199,6 +200,7 @@ fn with_sandbox_hint(command: &str, mut output: Output) -> Output {
 /// executed, because from then on the service user's other processes can trace it, and would reach root's terminal.
 #[expect(unsafe_code, reason = "CommandExt::setsid is not stable")]
 fn detached_shell() -> Command {
+    close_files_on_exec();
     let mut shell = Command::new(SHELL);
     // SAFETY: setsid is async-signal-safe, and the closure does not allocate.
     unsafe { shell.pre_exec(|| Ok(setsid().map(drop)?)) };

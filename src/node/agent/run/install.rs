@@ -196,6 +196,8 @@ impl Run<'_> {
         if self.commands.check.as_ref().is_some_and(TreeCheck::has_failed_on_full_disk) {
             let tree = self.working_copy.paths.tree.display();
             let summary = format!("the configuration check failed, and the disk of {tree} is full");
+            // Every account can read this error, and the output may quote uncommitted edits.
+            let failure = NodeFailure { may_quote_secrets: true, ..failure };
             let message = Message::new(summary).quote(failure.without_secrets().details());
             return Err(Error::refused(message, ["free some disk space and try again"]));
         }

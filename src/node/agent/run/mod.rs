@@ -27,7 +27,7 @@ use ecconfigd_git::protocol::Id;
 use ecconfigd_worktree::{MergeStrategy, WorkingCopy, WorkingCopyLock, committed_files_id};
 
 use self::live::ScannedDirectory;
-use crate::assignment::{ServerAssignment, commits_of};
+use crate::assignment::{ServerAssignment, checked_out, commits_of};
 use crate::checkout::{AllowedHistory, conflict_error, ensure_updatable, fetch_release};
 use crate::heads::newest_heads;
 use crate::mail_server::check::TreeCheck;
@@ -169,15 +169,18 @@ impl Run<'_> {
     /// One for which another server may succeed, such as [`Error::Older`]. Nothing is recorded then.
     fn accept(&mut self, response: &ServerAssignment, is_trusted: bool) -> Result<(), Error> {
         let mode = self.update.mode;
-        let assignment = &response.assignment;
+        let own = [checked_out(self.working_copy)?, self.memory.current().release.id()];
+        let is_ahead = own.iter().any(|release| response.assignment.lost.contains(release));
+        let is_held = response.assignment.is_held && !(is_ahead && mode.allows_older);
+        let assignment = &Assignment { is_held, ..response.assignment.clone() };
         let subcluster = self.working_copy.own_checkout().subcluster.clone();
         let is_restored = self.memory.has_seen_later(&subcluster, assignment);
         if let Some(remote) = self.remote.as_deref().filter(|_| is_restored && !is_trusted) {
             return Err(Error::Older { server: remote.address().clone(), subcluster });
         }
         let allowed = AllowedHistory {
-            ancestors: !response.is_derived && !is_restored,
-            lost: self.update.accepts_lost_history(is_trusted),
+            ancestors: !response.is_derived && !is_restored && !is_ahead,
+            lost: is_ahead || is_trusted && mode.allows_older,
         };
         let fetched = match self.fetch(assignment, allowed) {
             Err(error) if error.is_server_specific() => return Err(error),

@@ -30,6 +30,8 @@ use crate::run::live::ScannedDirectory;
 const FILE: &str = "state.json";
 /// The format of this file, and of everything else that eccfg stores for a node's working copy.
 const FORMAT: u32 = 1;
+/// The format of version 1.0.0-rc.1. Such a record is replaced like a damaged one, so no later format may have this number.
+const RC_1_FORMAT: u32 = 4;
 
 /// The record that this process could not write. It stands in for the file, so that reports stay current.
 static UNSAVED: Mutex<Option<UnsavedState>> = Mutex::new(None);
@@ -195,8 +197,13 @@ impl AgentState {
             Err(error) => {
                 let record = Self::new();
                 record.write(directory)?;
+                // Version 1.0.0-rc.1 kept a copy of the tree there, with its secrets.
+                let _ = fs::remove_dir_all(directory.join("standby"));
                 let file = directory.join(FILE);
-                tracing::warn!("reset the damaged state file {} ({error})", file.display());
+                tracing::warn!(
+                    "reset the damaged or outdated state file {} ({error})",
+                    file.display()
+                );
                 record
             }
         };
@@ -264,7 +271,7 @@ fn other_format_in(text: &[u8]) -> Option<u32> {
         format: u32,
     }
     let header: Header = serde_json::from_slice(text).ok()?;
-    (header.format != FORMAT).then_some(header.format)
+    (![FORMAT, RC_1_FORMAT].contains(&header.format)).then_some(header.format)
 }
 
 /// Whether [`AgentState::read`] has failed on invalid content, and not in a system call or on another format.

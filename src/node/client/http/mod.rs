@@ -32,7 +32,7 @@ use self::dial::dial_any;
 use self::request::{HttpRequest, RequestError, RequestStream, SendError};
 use self::response::HttpResponse;
 use crate::limits::{MAX_BUSY_RETRIES, MAX_RETRY_AFTER, RESTART_RETRY_DELAYS};
-use crate::{Credentials, Error};
+use crate::{ConnectionError, Credentials, Error};
 
 pub(crate) struct HttpClient {
     /// `None` only during drop.
@@ -53,6 +53,8 @@ pub(crate) struct HttpClient {
     pub(crate) requires_health: bool,
     /// The tag of the known member list. If set, the server sends its own list whenever the tags differ.
     pub(crate) known_members: Option<u64>,
+    /// Whether the known list has members, so that a standalone server must be on an old disk or have left.
+    pub(crate) requires_cluster: bool,
     /// A member list from the server that the caller has not taken yet.
     pub(crate) new_members: Option<String>,
 }
@@ -88,6 +90,7 @@ impl HttpClient {
             waits_while_busy: true,
             requires_health: false,
             known_members: None,
+            requires_cluster: false,
             new_members: None,
         })
     }
@@ -125,6 +128,10 @@ impl HttpClient {
 
         self.requires_health = false;
         let members = response.headers().get(MEMBERS_HEADER).and_then(|list| list.to_str().ok());
+        if self.requires_cluster && members == Some("") {
+            let error = ConnectionError::Standalone(self.address.clone());
+            return Err(RequestError::NotExecuted(error.into()));
+        }
         if let Some(list) = members
             && let Some(known) = &mut self.known_members
         {

@@ -65,6 +65,11 @@ impl KnownMembers {
         if self.is_distrusted { 0 } else { member_list_tag(&self.list) }
     }
 
+    /// Whether this server is a member of a cluster, and nobody has trusted a server anew since.
+    pub fn has_member(&self, key: KeyId) -> bool {
+        !self.is_distrusted && listed_members(&self.list).any(|(member, _)| member == key)
+    }
+
     /// The learned keys to trust in addition to the pinned ones.
     pub fn trusted_keys(&self) -> impl Iterator<Item = (KeyId, Option<Address>)> {
         self.entries().filter(|_| !self.is_distrusted)

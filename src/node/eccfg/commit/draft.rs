@@ -60,10 +60,7 @@ impl Submitter<'_> {
     }
 
     /// Fetches the branch's newest commit for each checkout. `None` if the branch does not exist yet.
-    pub(super) fn fetch_heads(
-        &mut self,
-        checkouts: &[&Checkout],
-    ) -> Result<Vec<Option<Oid>>, Error> {
+    pub fn fetch_heads(&mut self, checkouts: &[&Checkout]) -> Result<Vec<Option<Oid>>, Error> {
         let names = Vec::from_iter(checkouts.iter().map(|checkout| checkout.subcluster.as_str()));
         let heads = request_heads(&mut self.remote, &names)?;
         let mut commits = Vec::new();

@@ -16,6 +16,7 @@ use ecconfigd_client::{
     ConnectOptions, ConnectionError, Credentials, PasswordSource, Remote, SubclusterHead,
 };
 use ecconfigd_momentum::Address;
+use ecconfigd_tls::KeyId;
 use ecconfigd_worktree::{BOOT, Checkout, WorkingCopy};
 use rustls::ClientConfig;
 
@@ -241,6 +242,14 @@ fn connect(
     tracing::debug!("connected to {}", remote.address());
     if let Some(tag) = session.members_tag()? {
         remote.track_members(tag);
+    }
+    // A command in which root verifies the server says that it is the right one.
+    if session.user.is_none()
+        && session.verified_server.get().is_none()
+        && let Ok(key) = KeyId::of(remote.certificate())
+        && session.known_members()?.is_some_and(|known| known.has_member(key))
+    {
+        remote.require_cluster();
     }
     remote.log_in(credentials);
     Ok(remote)

@@ -60,6 +60,10 @@ pub fn print_event(
             Message::new("this node keeps its files, because it is assigned only the sample configuration")
                 .hint("to see the state of the rollout, run `eccfg rollout status`"),
         ),
+        AgentEvent::NodeAhead { subcluster } => output.warn(
+            Message::new("this node keeps its files, because the servers have lost its release")
+                .hint(format!("to see how to go on, run `eccfg rollout --subcluster {subcluster}`")),
+        ),
         AgentEvent::NodeHeld => output.note(
             Message::new("this node is held, so it gets no newer revisions")
                 .hint("to let it update again, run `eccfg nodes unhold NODE`"),

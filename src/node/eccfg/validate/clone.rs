@@ -93,6 +93,8 @@ impl GitClone {
         let before = read_tree(repository, head.as_ref().map(|commit| commit.tree_id()))?;
         let mut after = before.clone();
         let mut options = StatusOptions::new();
+        // Root would otherwise leave an index that the owner of the clone cannot replace.
+        options.update_index(false);
         options.include_untracked(true).recurse_untracked_dirs(true).exclude_submodules(true);
         for change in repository.statuses(Some(&mut options))?.iter() {
             let path = change.path_bytes();

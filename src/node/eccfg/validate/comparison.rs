@@ -13,10 +13,12 @@ use ecconfigd_git::object_header::ObjectHeader;
 use ecconfigd_momentum::config::Severity;
 use ecconfigd_momentum::include_path::WORKING_COPY;
 use ecconfigd_momentum::is_same_node;
-use ecconfigd_settings::{InvalidSettings, SETTINGS_FILE, Settings, ValidationSettings};
+use ecconfigd_settings::{
+    InvalidSettings, SETTINGS_FILE, Settings, ValidationAction, ValidationSettings,
+};
 use ecconfigd_validation::{
     ComparedNode, Format, MAX_CONFIGURATION, MAX_KEY_SEARCH, Report, Site, inspect_change,
-    inspect_nodes, new_private_key, validate_all, validate_change,
+    inspect_nodes, new_clear_text, validate_all, validate_change,
 };
 use ecconfigd_worktree::{Checkout, GLOBAL, LocalChange, TreeFiles, WorkingCopy, with_edits};
 use git2::{Oid, Repository};
@@ -85,17 +87,22 @@ impl<'r> Comparison<'r> {
         Self { nodes, ..self }
     }
 
+    /// Whether the server rejects a new private key in clear text in a subcluster.
+    pub fn rejects_private_keys(&self, subcluster: &str) -> bool {
+        self.settings.validation.of(subcluster).private_keys == ValidationAction::Reject
+    }
+
     /// Validates the changed files and their effect on other files.
     pub fn validate_change(&self) -> Result<Report, Error> {
         // As on the server, a change cannot alter the rules that it is validated by.
         let policy = self.settings.validation.of(&self.subcluster);
         if policy.is_off() && self.changed_settings()?.is_none() {
-            return self.with_private_keys(Report::default(), &self.before, policy);
+            return self.with_clear_text(Report::default(), &self.before, policy);
         }
         let parsed_files = self.parsed_files()?;
         let site = |files| self.site(files, parsed_files);
         let report = validate_change(&site(&self.before)?, &site(&self.after)?, policy);
-        self.with_private_keys(report, &self.before, policy)
+        self.with_clear_text(report, &self.before, policy)
     }
 
     /// The effective values that change on one node, or else on the `known` nodes and those that directories suggest.
@@ -210,11 +217,14 @@ impl<'r> Comparison<'r> {
         {
             found.diagnostic.severity = Severity::Note;
         }
-        self.with_private_keys(report, &FilesByPath::new(), policy)
+        // The server does not reject a key that is already committed.
+        let private_keys = policy.private_keys.max(ValidationAction::Warn);
+        let policy = ValidationSettings { private_keys, ..policy.clone() };
+        self.with_clear_text(report, &FilesByPath::new(), &policy)
     }
 
-    /// Completes a report with the private keys that are not in `before`.
-    fn with_private_keys(
+    /// Completes a report with the private keys and passwords that are not in `before`.
+    fn with_clear_text(
         &self,
         mut report: Report,
         before: &FilesByPath<'_>,
@@ -224,7 +234,7 @@ impl<'r> Comparison<'r> {
             let old = before.get(path);
             if old.is_none_or(|old| old.id != file.id) && file.size()? <= MAX_KEY_SEARCH {
                 let old_content = || old?.checked_content();
-                report.diagnostics.extend(new_private_key(
+                report.diagnostics.extend(new_clear_text(
                     path,
                     old_content,
                     &file.content()?,

@@ -6,9 +6,10 @@ use std::io;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
+use crate::scan::walk;
 use crate::{Error, WorkingCopy, disk};
 
-/// Copies all files of the tree into a private directory that is named after the checked-out commits, and returns it.
+/// Copies the tree, without the plaintexts of secrets, into a private directory that is named after the checked-out commits, and returns it.
 /// A repeated call adds what is missing.
 pub fn keep_replaced_tree(working_copy: &WorkingCopy) -> Result<PathBuf, Error> {
     let mut commits = Vec::new();
@@ -23,13 +24,31 @@ pub fn keep_replaced_tree(working_copy: &WorkingCopy) -> Result<PathBuf, Error> 
     Ok(copy)
 }
 
+/// Whether a file has an encrypted one beside it. Nothing would ever replace or delete its copy in a tree that is set aside.
+fn is_plaintext(file: &Path) -> bool {
+    file.is_file() && file.with_added_extension("age").is_file()
+}
+
+/// Deletes the plaintexts of secrets from a tree that is about to be set aside, except for the `edited` tree paths.
+pub(crate) fn remove_plaintexts(tree: &Path, edited: &[Vec<u8>]) -> Result<(), Error> {
+    for path in
+        walk(tree, None)?.files.iter().map(|(path, _)| path).filter(|path| !edited.contains(path))
+    {
+        let file = disk::join(tree, path);
+        if is_plaintext(&file) {
+            fs::remove_file(&file).map_err(Error::file(&file))?;
+        }
+    }
+    Ok(())
+}
+
 fn copy_directory(source: &Path, copy: &Path) -> Result<(), Error> {
     disk::create_private_directory(copy)?;
     for entry in fs::read_dir(source).map_err(Error::file(source))? {
         let entry = entry.map_err(Error::file(source))?;
         let name = entry.file_name();
         let kind = entry.file_type().map_err(Error::file(source))?;
-        if name == ".git" {
+        if name == ".git" || is_plaintext(&entry.path()) {
             continue;
         }
         if kind.is_dir() {

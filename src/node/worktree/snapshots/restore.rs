@@ -14,6 +14,7 @@ use crate::generation::Generation;
 use crate::paths::remove_file;
 use crate::recover::concurrent_edits::is_same_inode;
 use crate::recover::remove_tree::{discard_other_tree, remove_tree};
+use crate::recover::replaced::remove_plaintexts;
 use crate::scan::walk;
 use crate::secrets::placed::{self, PlacedPaths};
 use crate::swap::exchange::{ensure_no_mount_points, exchange_files, sync_exchange};
@@ -126,6 +127,7 @@ fn finish(working_copy: &WorkingCopy, generation: Generation) -> Result<Option<S
                 rename(&restoring.tree(), &paths.other_tree)?;
             } else {
                 let directory = SavedEdits::new_directory(paths);
+                remove_plaintexts(&restoring.tree(), &edits)?;
                 rename(&restoring.tree(), &directory)?;
                 saved = Some(SavedEdits { directory, paths: edits });
             }

@@ -17,7 +17,7 @@ use ecconfigd_settings::{
     RuleSurvey, SETTINGS_NAME, Settings, SettingsProblem, ValidationSettings,
 };
 use ecconfigd_validation::{
-    FileDiagnostic, Files, MAX_KEY_SEARCH, Report, counted, new_private_key, replaced_shared_files,
+    FileDiagnostic, Files, MAX_KEY_SEARCH, Report, counted, new_clear_text, replaced_shared_files,
 };
 use git2::{FileMode, Repository};
 
@@ -165,7 +165,7 @@ impl LiveChange<'_> {
             // A subcluster that cannot be read must not discard the findings for `global`.
             findings.add(self.check_rules(old, new).unwrap_or_default());
         }
-        findings.add(self.check_private_keys(&changed)?);
+        findings.add(self.check_clear_text(&changed)?);
         let name = self.subcluster.name().as_str();
         let policy = self.settings.validation.of(name);
         let mut paths = Vec::from_iter(changed.iter().map(|entry| self.working_copy_path(entry)));
@@ -209,7 +209,7 @@ impl LiveChange<'_> {
         changed.iter().map(edited_path).collect()
     }
 
-    fn check_private_keys(&self, changed: &[PatchEntry]) -> Result<Findings, Error> {
+    fn check_clear_text(&self, changed: &[PatchEntry]) -> Result<Findings, Error> {
         let policy = self.settings.validation.of(self.subcluster.name().as_str());
         let odb = self.repository.odb()?;
         let content = |file: Option<(Id, u32)>| {
@@ -219,8 +219,10 @@ impl LiveChange<'_> {
         };
         let found = changed.iter().filter_map(|entry| {
             let path = self.working_copy_path(entry);
-            new_private_key(&path, || content(entry.old), &content(entry.new)?, policy)
+            new_clear_text(&path, || content(entry.old), &content(entry.new)?, policy)
         });
+        // The push rules have rejected such a key, unless it is already committed.
+        let found = found.filter(|found| found.diagnostic.severity != Severity::Error);
         let report = Report::from(Vec::from_iter(found));
         Ok(Findings::with_content(&report, &|path| {
             content(changed.iter().find(|entry| self.working_copy_path(entry) == path)?.new)

@@ -4,6 +4,8 @@ use std::fs::File;
 use std::io::BufReader;
 use std::path::PathBuf;
 
+use ecconfigd_git::first_revision::is_from_templates;
+use ecconfigd_momentum::GLOBAL;
 use ecconfigd_policy::{PolicyRejection, authorize_import};
 use ecconfigd_repository::{Author, BOOT, Error, Quarantine, RefUpdate, Snapshot};
 use ecconfigd_state::{Operation, SubclusterChange};
@@ -59,4 +61,26 @@ pub fn import(
     let ImportedHistory { subcluster, updates, author, .. } = history;
     let PreparedChange { change, quarantine } = PreparedChange::new(updates, quarantine);
     Ok((SubclusterChange { subcluster, change: operation(change), author }, quarantine))
+}
+
+/// Prepares an empty first revision of `global`, if that still has only the samples. Migrated nodes would otherwise
+/// read the sample `msgc_server.conf` instead of their own.
+pub fn without_sample_global(
+    store: &ConfigStore,
+    author: Author,
+) -> Result<Option<(SubclusterChange, Quarantine)>, Error> {
+    let Ok(global) = store.get(GLOBAL) else { return Ok(None) };
+    let Some(head) = global.snapshot().head else { return Ok(None) };
+    let has_samples = global.read(|repository| {
+        let commit = repository.find_commit(head.commit.into())?;
+        Ok::<_, Error>(is_from_templates(&commit) && !commit.tree()?.is_empty())
+    })?;
+    if !has_samples {
+        return Ok(None);
+    }
+    let PreparedChange { mut change, quarantine } =
+        super::without_files(store, global.name(), &author)?;
+    change.updates.iter_mut().for_each(|update| update.old = head.commit);
+    let subcluster = GLOBAL.to_owned();
+    Ok(Some((SubclusterChange { subcluster, change: Operation::Move(change), author }, quarantine)))
 }

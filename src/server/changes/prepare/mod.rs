@@ -24,7 +24,7 @@ pub use self::edit::{NewFiles, change_id, commit};
 pub use self::error::Error;
 pub(crate) use self::first_revision::template_tree;
 pub use self::first_revision::{from_templates, without_files, without_history};
-pub use self::imported_history::{ImportedHistory, import};
+pub use self::imported_history::{ImportedHistory, import, without_sample_global};
 pub use self::merge::merge;
 pub use self::overlay::{OverlaidFiles, OverlaidSecrets};
 pub use self::pick::{MergedFile, MergedRevision, PickedSecrets, cherry_pick};

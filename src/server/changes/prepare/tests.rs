@@ -107,6 +107,7 @@ fn stop(base: [u64; 2], stopped: [u64; 2]) -> RolloutStop {
         Release { own, global }
     };
     RolloutStop {
+        has_nodes_ahead: false,
         subcluster: "west".to_owned(),
         change: Id::ZERO,
         changes: 1,

@@ -26,6 +26,8 @@ const MAX_PARENTS: usize = 32;
 /// Maximum size of a symlink or `.gitattributes`, in bytes. Both are read into memory.
 pub(super) const MAX_CHECKED_FILE: usize = 1 << 20;
 
+type BlobCheck<'a> = dyn Fn((&[u8], Oid), &[Oid]) -> Result<(), Error> + 'a;
+
 /// The push to check. `repository` includes the quarantined objects.
 pub(super) struct PushedContent<'a> {
     pub(super) repository: &'a Repository,
@@ -34,6 +36,8 @@ pub(super) struct PushedContent<'a> {
     pub(super) tree_sizes: &'a TreeSizeCache,
     /// Returns false once the client has disconnected.
     pub(super) should_continue: &'a dyn Fn() -> bool,
+    /// Checks the content of a new file, given its path, its blob and the trees of the commit's parents.
+    pub(super) check_blob: Box<BlobCheck<'a>>,
     /// The commits and trees that have passed the checks so far.
     pub(super) passed: RefCell<HashSet<Oid>>,
 }
@@ -101,6 +105,7 @@ impl PushedContent<'_> {
             odb: self.repository.odb()?,
             rules: TreeRules::new(self.repository)?,
             should_continue: self.should_continue,
+            check_blob: &|file| (self.check_blob)(file, bases),
         };
         tree_walk::walk_new(self.repository, tree, bases, seen, &mut objects)
     }
@@ -252,6 +257,7 @@ struct NewObjects<'a> {
     odb: Odb<'a>,
     rules: TreeRules<'a>,
     should_continue: &'a dyn Fn() -> bool,
+    check_blob: &'a dyn Fn((&[u8], Oid)) -> Result<(), Error>,
 }
 
 impl NewObjects<'_> {
@@ -262,6 +268,7 @@ impl NewObjects<'_> {
             Ok(_) => return Err(reject_path(path, "has a file mode but is not a blob")),
             Err(_) => return Err(reject_path(path, "is missing from the push")),
         };
+        (self.check_blob)((path, file.id()))?;
         if !self.is_special(file) {
             return Ok(());
         }

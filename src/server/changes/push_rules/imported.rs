@@ -47,6 +47,8 @@ pub(crate) fn check_imported(
     history: &ImportedHistory,
 ) -> Result<(), Error> {
     let content = PushedContent {
+        // Its keys are already in the history.
+        check_blob: Box::new(|_, _| Ok(())),
         repository,
         snapshot,
         subcluster: &history.subcluster,

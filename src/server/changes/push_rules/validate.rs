@@ -20,8 +20,8 @@ use git2::{ErrorClass, ObjectType, Oid, Repository};
 
 use super::commit_rules;
 use super::content::PushedContent;
-use super::fast_forward;
 use super::other_authors::OtherAuthorRevisions;
+use super::{fast_forward, private_keys};
 use crate::checks::{LiveChange, OtherHalf};
 use crate::proposals::base_of;
 use crate::{ClusterFacts, ConfigStore, Findings, active_settings};
@@ -139,6 +139,9 @@ pub fn validate_push(
                 subcluster: name,
                 tree_sizes: &store.tree_sizes,
                 should_continue,
+                check_blob: Box::new(move |file, bases| {
+                    private_keys::check(store, subcluster, repository, file, bases)
+                }),
                 passed: Default::default(),
             };
             // A pusher with fewer rights must be authorized for a ref before its history is walked.

@@ -11,7 +11,9 @@ use crate::visit::Visit;
 /// The button to undo all stopped changes. Empty if the rollout has not stopped, or the visitor may not undo the
 /// changes.
 pub(super) fn button(visit: &Visit, status: &RolloutStatus) -> Phrase {
-    let Some(stop) = &status.stop else { return Phrase::default() };
+    let Some(stop) = status.stop.as_ref().filter(|stop| !stop.has_nodes_ahead) else {
+        return Phrase::default();
+    };
     match stop.selector() {
         (subcluster, ChangeSelector::Revision(revision)) => {
             revision_button(visit, subcluster, revision)

@@ -28,7 +28,7 @@ impl Sender {
 /// A report with the time and source of its arrival.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReceivedReport {
-    /// The report as the node sent it, except for output that may quote secrets. Rollouts, notifications and the log
+    /// The report as the node sent it, except for the output of a failed command. Rollouts, notifications and the log
     /// are built from this.
     #[serde(flatten)]
     pub report: NodeReport,
@@ -56,8 +56,14 @@ pub struct ReceivedReport {
 impl ReceivedReport {
     /// The first report of a node without a key.
     pub(super) fn new(mut report: NodeReport, seen: Timestamp, from: Option<IpAddr>) -> Self {
-        let secret_failure = report.failure.clone().filter(|failure| failure.may_quote_secrets);
-        report.failure = report.failure.map(|failure| failure.without_secrets().into());
+        let secret_failure = report.failure.clone().filter(|failure| failure.has_command_output());
+        if let Some(failure) = &secret_failure {
+            // Any output can quote a password that the node has not committed, and that masking does not recognize.
+            let public =
+                NodeFailure { may_quote_secrets: true, ..*failure.clone() }.without_secrets();
+            report.error = report.error.map(|_| public.one_line());
+            report.failure = Some(public.into());
+        }
         Self {
             report,
             secret_failure,
@@ -77,6 +83,13 @@ impl ReceivedReport {
         let knows_global = || may_read(GLOBAL) || app.log.state().secret_keys.of(GLOBAL).is_empty();
         let is_shown = |_: &_| may_read(&self.report.subcluster) && knows_global();
         self.secret_failure.as_deref().filter(is_shown).or(self.report.failure.as_deref())
+    }
+
+    /// The node's error, with the output if [`Self::failure_for`] has that.
+    pub fn error_for(&self, app: &App, caller: &Caller) -> Option<String> {
+        let error = self.report.error.clone()?;
+        let failure = self.failure_for(app, caller).filter(|failure| failure.has_command_output());
+        Some(failure.map_or(error, NodeFailure::one_line))
     }
 
     pub(super) fn drop_failure(&mut self) {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ecconfigd_api::Event;
+use ecconfigd_notify::DeliveryFailure;
 use ecconfigd_notify::new_event;
 use ecconfigd_replication::MemberHealth;
 use ecconfigd_settings::{EventKind, EventReceiver};
@@ -52,13 +53,15 @@ pub(crate) async fn watch(app: Arc<App>) {
 }
 
 async fn notify(receiver: EventReceiver, event: Event) {
-    while let Err(reason) =
-        ecconfigd_notify::send(&receiver, event.clone(), |_| String::new()).await
+    let mut all_served = Vec::new();
+    while let Err(DeliveryFailure { reason, retry_after, served }) =
+        ecconfigd_notify::send(&receiver, &all_served, event.clone(), |_| String::new()).await
     {
+        all_served.extend(served);
         tracing::warn!(
             "cannot notify {} that the cluster has no leader, will retry: {reason}",
             receiver.name
         );
-        sleep(RETRY_INTERVAL).await;
+        sleep(RETRY_INTERVAL.max(retry_after)).await;
     }
 }

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 use ecconfigd_api::Event;
 use ecconfigd_base::backoff::Backoff;
 use ecconfigd_changes::{summarize_proposal, summarize_revisions};
+use ecconfigd_notify::DeliveryFailure;
 use ecconfigd_replication::{Notification, OutboxChange};
 use ecconfigd_repository::browse;
 use ecconfigd_settings::EventReceiver;
@@ -23,11 +24,22 @@ const GIVE_UP_AFTER: i64 = 24 * 60 * 60;
 /// This leader's delivery attempts.
 #[derive(Default)]
 pub(super) struct NotificationSender {
-    running: JoinSet<()>,
-    /// The receiver that each running task is sending to.
-    busy: HashMap<task::Id, String>,
-    /// The time of the last attempt and the number of attempts before it, by notification key.
-    tried: HashMap<String, (Instant, u32)>,
+    running: JoinSet<Option<DeliveryFailure>>,
+    /// The receiver that each running task is sending to, and the key of the notification.
+    busy: HashMap<task::Id, (String, String)>,
+    /// By notification key.
+    tried: HashMap<String, Attempts>,
+    /// Until when each receiver has asked to be left alone.
+    resting: HashMap<String, Instant>,
+}
+
+/// The attempts to send one notification.
+struct Attempts {
+    last: Instant,
+    /// The number of attempts before the last.
+    retries: u32,
+    /// See [`DeliveryFailure::served`].
+    served: Vec<String>,
 }
 
 impl NotificationSender {
@@ -38,39 +50,46 @@ impl NotificationSender {
             outbox.notifications().filter(|(_, notification)| !notification.is_finished).collect();
         self.tried.retain(|key, _| waiting.binary_search_by_key(&key, |(key, _)| key).is_ok());
         // A notification that always fails must not starve later ones.
-        waiting.sort_by_key(|(key, _)| self.tried.get(*key).map(|(when, _)| *when));
+        waiting.sort_by_key(|(key, _)| self.tried.get(*key).map(|attempts| attempts.last));
+        self.resting.retain(|_, until| Instant::now() < *until);
         for (key, notification) in waiting {
             let name = &notification.receiver;
-            let last = self.tried.get(key);
-            if last.is_some_and(|(when, retries)| when.elapsed() < BACKOFF.delay(*retries))
-                || self.busy.values().any(|busy| busy == name)
+            let before = self.tried.get(key);
+            if before.is_some_and(|before| before.last.elapsed() < BACKOFF.delay(before.retries))
+                || self.resting.contains_key(name)
+                || self.busy.values().any(|(busy, _)| busy == name)
             {
                 continue;
             }
-            let retries = match last {
-                Some((_, retries)) => retries.saturating_add(1),
-                None => 0,
-            };
-            self.tried.insert(key.clone(), (Instant::now(), retries));
+            let retries = before.map_or(0, |before| before.retries.saturating_add(1));
+            let served = before.map(|before| before.served.clone()).unwrap_or_default();
+            self.tried.insert(
+                key.clone(),
+                Attempts { last: Instant::now(), retries, served: served.clone() },
+            );
             let receiver = receivers.iter().find(|receiver| receiver.name == *name).cloned();
             let task = self.running.spawn(attempt(
                 app.clone(),
                 key.clone(),
                 notification.clone(),
                 receiver,
+                served,
             ));
-            self.busy.insert(task.id(), name.clone());
+            self.busy.insert(task.id(), (name.clone(), key.clone()));
         }
     }
 
     /// Waits for an attempt to finish. Never returns if none is running.
     pub(super) async fn finished(&mut self) {
-        let id = match self.running.join_next_with_id().await {
-            Some(Ok((id, ()))) => id,
-            Some(Err(error)) => error.id(),
+        let (id, failure) = match self.running.join_next_with_id().await {
+            Some(Ok(finished)) => finished,
+            Some(Err(error)) => (error.id(), None),
             None => std::future::pending().await,
         };
-        self.busy.remove(&id);
+        if let Some(((name, key), failure)) = self.busy.remove(&id).zip(failure) {
+            self.resting.insert(name, Instant::now() + failure.retry_after);
+            self.tried.entry(key).and_modify(|attempts| attempts.served.extend(failure.served));
+        }
     }
 }
 
@@ -79,27 +98,39 @@ async fn attempt(
     key: String,
     notification: Notification,
     receiver: Option<EventReceiver>,
-) {
-    let Notification { receiver: name, event, failure: before, .. } = notification;
+    served: Vec<String>,
+) -> Option<DeliveryFailure> {
     let reader = app.clone();
     let failure = match &receiver {
         Some(receiver) => {
             let app = app.clone();
-            let about = event.clone();
+            let about = notification.event.clone();
             let changes = task::spawn_blocking(move || effective_changes(&app, &about)).await;
             let effective_changes = changes.ok().flatten().unwrap_or_default();
             let details = move |event: &Event| details(&reader, event).unwrap_or_default();
-            let event = Event { effective_changes, ..event.clone() };
-            ecconfigd_notify::send(receiver, event, details).await.err()
+            let event = Event { effective_changes, ..notification.event.clone() };
+            ecconfigd_notify::send(receiver, &served, event, details).await.err()
         }
-        None => {
-            Some("its webhook or mail stanza was removed from global/ecconfigd.conf".to_owned())
-        }
+        None => Some(
+            "its webhook or mail stanza was removed from global/ecconfigd.conf".to_owned().into(),
+        ),
     };
+    let reason = failure.as_ref().map(|failure| failure.reason.clone());
+    record(&app, key, notification, receiver.is_some(), reason).await;
+    failure
+}
 
+/// Logs and stores the outcome of an attempt.
+async fn record(
+    app: &App,
+    key: String,
+    notification: Notification,
+    has_receiver: bool,
+    failure: Option<String>,
+) {
+    let Notification { receiver: name, event, failure: before, .. } = notification;
     let age = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs().cast_signed() - event.time;
-    let is_finished =
-        failure.is_none() || age > GIVE_UP_AFTER || receiver.is_none() && before.is_some();
+    let is_finished = failure.is_none() || age > GIVE_UP_AFTER || !has_receiver && before.is_some();
     let Event { event: kind, id, .. } = event;
     match &failure {
         None => tracing::debug!("notified {name} of {kind} event {id}"),

@@ -371,6 +371,11 @@ pub fn undo_by_id(app: &App, name: &str, id: &str) -> Option<UndoTarget> {
 /// If there is no change, or the user may well mean another one than the newest.
 pub fn default_undo(app: &App, caller: &Caller, name: &str) -> Result<UndoTarget, Error> {
     if let Some(stop) = local_status(app, name).stop {
+        if stop.has_nodes_ahead {
+            let message =
+                Message::new("nothing to undo: nodes keep a release that the servers have lost");
+            return Err(Error::Rejected(message.hints(RolloutStop::hints_for_nodes_ahead(name))));
+        }
         let (subcluster, undo) = stop.selector();
         return Ok(UndoTarget { subcluster: subcluster.to_owned(), undo });
     }

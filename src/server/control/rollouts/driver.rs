@@ -99,12 +99,14 @@ async fn lead(app: &Arc<App>, queue: &mut Receiver<PlannerJob>) {
     }
 }
 
-/// Whether a request has the report of a node that is ahead of the stored state.
+/// Whether a request has the report of a node that may be ahead of the stored state.
 fn has_later_assignment(app: &App, request: &PlannerRequest) -> bool {
     let PlannerRequest::Reports(batch) = request else { return false };
     batch.observations.iter().any(|(_, node)| {
         let known = node.agent.handled.zip(stored_state(app, &node.subcluster));
-        known.is_some_and(|(seen, state)| node.has_key && state.is_older_than(&seen))
+        known.is_some_and(|(seen, state)| {
+            node.has_key && (seen.epoch != state.epoch.number() || state.is_older_than(&seen))
+        })
     })
 }
 

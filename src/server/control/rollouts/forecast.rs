@@ -221,6 +221,7 @@ impl Question<'_> {
                 (GLOBAL.to_owned(), newest.global),
             ]),
             settings,
+            can_store_losses: app.log.state().has_safe_defaults(),
             has_safe_defaults: has_safe_defaults(app),
             zones,
             nodes,

@@ -198,14 +198,22 @@ async fn prepare(
     subcluster: &str,
     request: RolloutRequest,
 ) -> Result<(String, PlannerCommand), Error> {
-    let RolloutRequest { command: action, release, stop_time, accept, node, reason, expires_in } =
-        request;
+    let RolloutRequest {
+        command: action,
+        release,
+        stop_time,
+        accept,
+        allow_older,
+        node,
+        reason,
+        expires_in,
+    } = request;
     let missing =
         |what| Error::BadRequest(format!("{} requires {what}", <&str>::from(action)).into());
     let node = node.map(|node| node.to_ascii_lowercase()).ok_or_else(|| missing("a node name"));
     let by = caller.label();
-    if accept && action != RolloutAction::Retry {
-        return Err(Error::BadRequest("accept applies only to retry".into()));
+    if (accept || allow_older) && action != RolloutAction::Retry {
+        return Err(Error::BadRequest("accept and allow_older apply only to retry".into()));
     }
     // An older leader would drop the field, and retry with the comparisons.
     if accept && !app.log.state().has_safe_defaults() {
@@ -225,6 +233,9 @@ async fn prepare(
             if accept {
                 record += ", accepting its effect on mail";
             }
+            if allow_older {
+                record += ", discarding the files of nodes that are ahead";
+            }
             let subcluster = subcluster.to_owned();
             let command = PlannerCommand::Control {
                 subcluster,
@@ -232,6 +243,7 @@ async fn prepare(
                 release,
                 stop_time,
                 accepts: accept,
+                allows_older: allow_older,
                 by,
             };
             Ok((record, command))
@@ -391,6 +403,7 @@ fn unknown_outcome(subcluster: &str) -> Error {
 }
 
 fn rejection(error: CommandError, subcluster: &str) -> Error {
+    let are_nodes_ahead = error == CommandError::NodesAhead;
     let hint = match error {
         CommandError::NotHeld(_) | CommandError::TooManyHeld(_) => {
             "to see which nodes are held, run `eccfg nodes`".to_owned()
@@ -414,7 +427,12 @@ fn rejection(error: CommandError, subcluster: &str) -> Error {
         _ => format!("to see its state, run `eccfg rollout status --subcluster {subcluster}`"),
     };
     let error = Error::from(error);
-    Error::Problem(Problem::new(error.problem().code, error.public().hint(hint)))
+    let hints = if are_nodes_ahead {
+        RolloutStop::hints_for_nodes_ahead(subcluster).into()
+    } else {
+        vec![hint]
+    };
+    Error::Problem(Problem::new(error.problem().code, error.public().hints(hints)))
 }
 
 /// The subcluster in which to hold a node. Its key decides, because a report is only a claim.

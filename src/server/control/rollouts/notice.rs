@@ -145,6 +145,11 @@ impl RolloutNotice {
     ) -> String {
         let RolloutStop { subcluster: origin, release, .. } = stop;
         let reason = stop.reason();
+        if stop.has_nodes_ahead {
+            self.detail(Label::Warning, format!("rollouts of {name} have stopped ({reason})"));
+            self.hint("to decide about those files", "rollout", name);
+            return HELD_BACK_NOTICE.to_owned();
+        }
         self.detail(
             Label::Warning,
             format!("the rollout of {release} in {origin} has stopped ({reason})"),

@@ -228,6 +228,7 @@ impl LeaderState {
             states: &states,
             heads: &self.heads,
             settings,
+            can_store_losses: app.log.state().has_safe_defaults(),
             has_safe_defaults: view::has_safe_defaults(app),
             zones: &zones,
             nodes: &self.reports.nodes,
@@ -332,7 +333,7 @@ pub(crate) fn went_back(subcluster: &str, node: &str) -> String {
     format!(
         "Node {node} has had a later assignment of {subcluster} than the servers know, so they have \
          lost changes, probably because a disk was reverted. Pending changes are stopped. Repeat \
-         the lost commits and revocations, and run `eccfg rollout --subcluster {subcluster}`."
+         the lost revocations, and run `eccfg rollout --subcluster {subcluster}`."
     )
 }
 
@@ -410,22 +411,27 @@ fn log_event(name: &str, event: &RolloutEvent) {
         RolloutEvent::HoldExpired(node) => {
             tracing::info!(subcluster = name, node, "the hold on node {node} has expired");
         }
+        RolloutEvent::Stopped(stop) if stop.has_nodes_ahead => tracing::error!(
+            message_id = events::ROLLOUT_STOPPED,
+            subcluster = name,
+            "rollouts of {name} stopped ({}); to decide about those files, run `eccfg rollout --subcluster {name}`",
+            stop.reason(),
+        ),
         RolloutEvent::Stopped(stop) => {
             let (revision, release) = describe(&stop.release);
-            let effect = "updated nodes will revert";
             if let Some(account) = &stop.aborted_by {
                 return tracing::info!(
                     subcluster = name,
                     revision,
                     account,
-                    "rollout of {release} was aborted by {account} ({effect})"
+                    "rollout of {release} was aborted by {account}"
                 );
             }
             tracing::error!(
                 message_id = events::ROLLOUT_STOPPED,
                 subcluster = name,
                 revision,
-                "rollout of {release} stopped ({effect}): {}",
+                "rollout of {release} stopped (updated nodes will revert): {}",
                 stop.reason(),
             );
         }

@@ -210,8 +210,8 @@ pub(super) fn stored_state(app: &App, subcluster: &str) -> Option<Arc<RolloutSta
     app.store.get(subcluster).ok()?.snapshot().overrides.rollout.clone()
 }
 
-/// If a report shows that the servers have lost changes, passes it to the planner and waits for the new epoch. The node
-/// would otherwise accept an assignment from the old one, and its next report would hide what has happened.
+/// If a report shows that the servers have lost changes, passes it to the planner and waits until that is stored. The node
+/// would otherwise accept an assignment that ignores the loss, and its next report would hide what has happened.
 ///
 /// # Errors
 /// [`Error::Unavailable`] if that takes too long.
@@ -219,8 +219,21 @@ pub async fn await_new_epoch(app: &App, caller: &Caller, report: &NodeReport) ->
     let NodeReport { subcluster, agent, .. } = report;
     let node = caller.node().filter(|node| node.subcluster == *subcluster);
     let (Some(node), Some(seen)) = (node, agent.handled) else { return Ok(()) };
-    let is_due =
-        || stored_state(app, subcluster).is_some_and(|state| state.begins_epoch(&seen, &node.key));
+    let is_ahead = |state: &RolloutState| {
+        let names = app.store.names();
+        let names = Vec::from_iter(names.iter().map(|name| name.as_str()));
+        let revision_of = |name: &str, commit| app.store.get(name).ok()?.revision_of(commit);
+        !state.newly_ahead(subcluster, agent, &node.key, &names, &revision_of).is_empty()
+    };
+    let is_due = || {
+        stored_state(app, subcluster).is_some_and(|state| {
+            let is_new_epoch = !state.is_planned_in(app.log.state().epoch());
+            let has_other_epoch = seen.epoch != state.epoch.number();
+            is_new_epoch
+                || state.begins_epoch(&seen, &node.key)
+                || has_other_epoch && app.log.state().has_safe_defaults() && is_ahead(&state)
+        })
+    };
     let wait = async {
         loop {
             // Subscribe before reading, so that no change is missed in between.

@@ -13,7 +13,7 @@ use ecconfigd_api::{AuditAction, Impairment};
 use ecconfigd_base::message::ToMessage;
 use ecconfigd_base::metrics::METRICS;
 use ecconfigd_changes::{ImportedHistory, may_change_rules, prepare};
-use ecconfigd_momentum::is_same_node;
+use ecconfigd_momentum::{GLOBAL, is_same_node};
 use ecconfigd_repository::{Applied, InlinePack, Quarantine};
 use ecconfigd_state::{
     AuditEvent, Authority, Command, LogRequest, Operation, RequestId, SubclusterChange, describe,
@@ -462,7 +462,19 @@ pub(crate) fn import(
     if let Some(rejection) = history.rejection(&local.machine.store)? {
         return Err(Error::RejectedImport(rejection.to_message()));
     }
-    let (mut change, mut quarantine) = prepare::import(&local.machine.store, history)?;
+    let store = &local.machine.store;
+    let author = history.author.clone();
+    let is_global = history.subcluster == GLOBAL;
+    let (mut change, mut quarantine) = prepare::import(store, history)?;
+    // A node that has those samples would refuse the other history.
+    if !is_global
+        && state.node_keys.valid().next().is_none()
+        && let Some((emptied, objects)) = prepare::without_sample_global(store, author)?
+    {
+        propose(local, Submission::by_server(), &[(&emptied, Some(&objects))])?;
+        let _ = local.block_on(local.catch_up());
+        submission.authority.rules = Some(local.machine.state.current().rules_generation());
+    }
     if matches!(change.change, Operation::Move(_)) {
         let subcluster = local.machine.store.get(&change.subcluster)?;
         let spool_dir = local.layout.spool();

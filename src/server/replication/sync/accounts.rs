@@ -1,10 +1,12 @@
 //! Keeps a copy of the accounts in a file, from which `recover` takes them if the log is lost.
 
-use std::io;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use std::{fs, io};
 
 use ecconfigd_accounts::{self as accounts, AccountsFile, StoredAccounts};
+use ecconfigd_base::files;
 use ecconfigd_base::layout::Layout;
 use ecconfigd_base::message::io_error;
 use parking_lot::Mutex;
@@ -19,6 +21,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(crate) struct AccountsCopy {
     file: AccountsFile,
+    initial_passwords: PathBuf,
     /// What the file contains unless somebody else has written it.
     expected: Mutex<StoredAccounts>,
     /// Notified when the file has been written by anybody.
@@ -35,7 +38,12 @@ impl AccountsCopy {
             // A newly admitted server still has its own accounts.
             None => file.read().unwrap_or_default(),
         };
-        Self { file, expected: Mutex::new(expected), touched: Notify::new() }
+        Self {
+            file,
+            initial_passwords: layout.initial_passwords(),
+            expected: Mutex::new(expected),
+            touched: Notify::new(),
+        }
     }
 
     /// Rewrites the file if it differs from the state, and warns if somebody else had changed it. Blocks.
@@ -49,6 +57,15 @@ impl AccountsCopy {
         }
         let on_disk = self.file.read().unwrap_or_default();
         if on_disk != current {
+            // First, because only the outdated file shows which passwords have changed.
+            if let Err(error) =
+                forget_changed_passwords(&self.initial_passwords, &on_disk, &current)
+            {
+                tracing::warn!(
+                    "cannot update {}; delete it: {error}",
+                    self.initial_passwords.display()
+                );
+            }
             self.file.write(&current)?;
             if on_disk != *expected {
                 tracing::warn!(
@@ -59,6 +76,29 @@ impl AccountsCopy {
             }
         }
         *expected = current;
+        Ok(())
+    }
+}
+
+/// Removes the initial passwords that have changed between two versions of the accounts, and the file with the last one.
+fn forget_changed_passwords(
+    path: &Path,
+    before: &StoredAccounts,
+    after: &StoredAccounts,
+) -> io::Result<()> {
+    let Some(text) = files::if_present(fs::read_to_string(path))? else { return Ok(()) };
+    let is_current = |line: &&str| {
+        let name = line.split(' ').next().unwrap_or_default();
+        let hash =
+            |accounts: &StoredAccounts| Some(accounts.get(name)?.password.as_ref()?.hash.clone());
+        !before.contains_key(name) || hash(before) == hash(after)
+    };
+    let kept = String::from_iter(text.split_inclusive('\n').filter(is_current));
+    if kept.is_empty() {
+        fs::remove_file(path)
+    } else if kept != text {
+        files::replace_private(path, &kept)
+    } else {
         Ok(())
     }
 }

@@ -13,7 +13,7 @@ use super::shallow::{self, ShallowBoundary};
 use crate::objects::large::LargeObjectGuard;
 use crate::segments::SegmentQuery;
 use crate::spool::SpoolWriter;
-use crate::{Error, Snapshot, Spool, Subcluster};
+use crate::{Error, RUNNING, Snapshot, Spool, Subcluster};
 
 /// The response to a fetch request.
 pub struct FetchResponse {
@@ -24,6 +24,34 @@ pub struct FetchResponse {
 }
 
 impl Subcluster {
+    /// Checks the request of a client that may not read `running`. Its trees and blobs need no check, because only a
+    /// commit reveals their IDs.
+    ///
+    /// # Errors
+    /// [`Error::NotFound`] if it wants a commit that is only on that branch.
+    pub fn check_not_running(&self, request: &FetchRequest) -> Result<(), Error> {
+        let snapshot = self.snapshot();
+        let Some(running) = snapshot.get(RUNNING).map(|running| Oid::from(running.target)) else {
+            return Ok(());
+        };
+        for &id in &request.wants {
+            let is_public = self.revision_of(id).is_some()
+                || snapshot.advertised(false).any(|other| other.target == id);
+            let is_on_running = |repository: &Repository| {
+                let is_ancestor = || repository.graph_descendant_of(running, id.into());
+                Ok::<_, Error>(
+                    running == id.into()
+                        || repository.find_commit(id.into()).is_ok() && is_ancestor()?,
+                )
+            };
+            if !is_public && self.read(is_on_running)? {
+                // git clients match this text exactly.
+                return Err(Error::NotFound(format!("upload-pack: not our ref {id}").into()));
+            }
+        }
+        Ok(())
+    }
+
     /// Serves one fetch request. `end` is how the batch of haves ended in protocol v0 and v1, and `None` in v2. A large
     /// pack is spooled to `spool_dir`. `should_continue` returns false once the client has disconnected, but a pack
     /// that other clients may be waiting for is always finished.

@@ -16,7 +16,7 @@ static RELEASED: Notify = Notify::const_new();
 /// Takes the lock when the work first meets a large object, and holds it until dropped. A thread must have only one, and
 /// must not wait for another lock meanwhile.
 #[derive(Default)]
-pub(crate) struct LargeObjectGuard(Option<FairMutexGuard<'static, ()>>);
+pub struct LargeObjectGuard(Option<FairMutexGuard<'static, ()>>);
 
 impl LargeObjectGuard {
     /// Call this before holding so many bytes. Blocks.
@@ -27,7 +27,7 @@ impl LargeObjectGuard {
     }
 
     /// Call this before loading an object. Blocks.
-    pub(crate) fn admit(&mut self, repository: &Repository, id: Oid) -> Result<(), git2::Error> {
+    pub fn admit(&mut self, repository: &Repository, id: Oid) -> Result<(), git2::Error> {
         let (size, _) = repository.odb()?.header(id)?;
         self.admit_bytes(size as u64);
         Ok(())

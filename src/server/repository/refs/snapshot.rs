@@ -120,9 +120,11 @@ impl Snapshot {
         self.refs.iter().map(|reference| reference.peeled.unwrap_or(reference.target).into())
     }
 
-    /// The refs to advertise to git clients.
-    pub fn advertised(&self) -> impl Iterator<Item = Advertised<'_>> + Clone {
-        self.refs.iter().map(|reference| Advertised {
+    /// The refs to advertise to a git client.
+    pub fn advertised(&self, sees_running: bool) -> impl Iterator<Item = Advertised<'_>> + Clone {
+        let visible =
+            self.refs.iter().filter(move |reference| sees_running || reference.name != RUNNING);
+        visible.map(|reference| Advertised {
             name: &reference.name,
             target: reference.target,
             peeled: reference.peeled,

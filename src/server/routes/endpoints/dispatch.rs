@@ -125,7 +125,8 @@ pub(crate) async fn respond(
             let UrlDetails::Advertisement(service) = url.details else {
                 return Err(Error::NoRoute);
             };
-            info_refs::get(&repository, service, request.headers())
+            let sees_running = caller.sees_uncommitted(app, repository.name().as_str());
+            info_refs::get(&repository, service, request.headers(), sees_running)
         }
     }
 }

@@ -29,6 +29,7 @@ pub(crate) fn ready(app: &App) -> Response<Body> {
         }
     }
     warnings.extend(app.log.alerts());
+    warnings.extend(app.backup_warning().map(str::to_owned));
     if matches!(app.settings().problem, Some(SettingsProblem::Invalid { .. })) {
         warnings.push(format!("{SETTINGS_FILE} is invalid"));
     }

@@ -103,7 +103,7 @@ fn write_list(
             health_checked: received.health_checked(),
             error: row.verdict.failure.clone().map(|error| match restricted {
                 Some(name) => format!("the details require access to subcluster {name}"),
-                None => error,
+                None => received.error_for(app, caller).unwrap_or(error),
             }),
             failure: received.failure_for(app, caller).filter(|_| may_read).cloned().map(Box::new),
             restart: report.restart.clone(),

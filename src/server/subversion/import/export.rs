@@ -16,6 +16,7 @@ use super::Error;
 use super::directory::join;
 use super::dump::properties;
 use super::exported_secrets::{SecretFilter, SecretHandling};
+use super::ignores::GITIGNORE;
 use super::import_tag::ImportTag;
 use super::trees::GitEntry;
 
@@ -227,7 +228,10 @@ impl Writer<'_> {
         let mut entries = BTreeMap::new();
         let Some(directory) = directory else { return Ok(entries) };
         for entry in &self.repository.find_tree(directory.id)? {
-            if !is_subversion_metadata(entry.name_bytes()) {
+            // The import has made a `.gitignore` from a property, which Subversion still has.
+            if !is_subversion_metadata(entry.name_bytes())
+                && entry.name_bytes() != GITIGNORE.as_bytes()
+            {
                 let name = String::from_utf8_lossy(entry.name_bytes()).into_owned();
                 entries.insert(name, GitEntry::of(&entry));
             }

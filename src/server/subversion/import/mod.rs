@@ -25,6 +25,7 @@ mod error;
 mod export;
 mod exported_secrets;
 mod file_system;
+mod ignores;
 mod import_tag;
 mod pack_writer;
 mod source;

@@ -10,6 +10,7 @@ use super::Error;
 use super::branches::{CONTAINERS, SvnBranches};
 use super::directory::{SvnNode, join};
 use super::file_system::FileSystem;
+use super::ignores::gitignore;
 use super::text_store::TextStore;
 use super::trees::Trees;
 
@@ -103,7 +104,7 @@ impl ImportSurvey {
                 format!("{} ({value:.200})", join(&self.live, path)),
             );
         }
-        let mut has_files = !node.is_directory();
+        let mut has_files = !node.is_directory() || gitignore(texts, node)?.is_some();
         for (name, child) in node.entries(texts)? {
             let path = join(path, &name);
             let is_empty = child.is_directory() && child.entries(texts)?.is_empty();
@@ -154,9 +155,7 @@ fn describe_conversion(property: &str) -> &'static str {
         "svn:externals" => {
             "is not kept; nodes fetch global automatically, but other externals must be committed"
         }
-        "svn:ignore" | "svn:global-ignores" => {
-            "is not kept; commit these patterns to a .gitignore file instead"
-        }
+        "svn:ignore" | "svn:global-ignores" => "is now a .gitignore, unless the directory has one",
         "svn:mime-type" => "is not kept; binary files are detected by their content",
         _ => "is not kept",
     }

@@ -9,6 +9,7 @@ use git2::{FileMode, ObjectType, Oid};
 use super::Error;
 use super::directory::{SvnNode, join};
 use super::dump::MAX_TEXT;
+use super::ignores::{GITIGNORE, gitignore};
 use super::pack_writer::DeltaPackWriter;
 use super::text_store::{TextId, TextStore};
 
@@ -135,6 +136,12 @@ impl Trees {
                 [format!("{:o} {name}\0", u32::from(mode)).as_bytes(), id.as_bytes()].concat();
             // Git sorts a directory as if its name ended in a slash.
             entries.insert(if node.is_directory() { name + "/" } else { name }, entry);
+        }
+        if let Some(text) = gitignore(texts, directory)? {
+            let id =
+                self.pack.add(ObjectType::Blob, text.as_bytes(), Some(&join(path, GITIGNORE)))?;
+            let entry = [format!("100644 {GITIGNORE}\0").as_bytes(), id.as_bytes()].concat();
+            entries.insert(GITIGNORE.to_owned(), entry);
         }
         Ok(entries.into_values().collect::<Vec<_>>().concat())
     }

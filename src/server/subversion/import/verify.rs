@@ -10,6 +10,7 @@ use md5::{Digest, Md5};
 
 use super::branches::SvnBranches;
 use super::directory::{SvnNode, join};
+use super::ignores::gitignore;
 use super::text_store::TextStore;
 use super::trees::GitEntry;
 use super::{Error, ImportSettings};
@@ -100,7 +101,8 @@ impl Verification<'_> {
                 return Ok(Some(path));
             }
         }
-        Ok((unmatched > 0).then(|| path.to_owned()))
+        let added = usize::from(gitignore(self.texts, node)?.is_some());
+        Ok((unmatched != added).then(|| path.to_owned()))
     }
 }
 

@@ -5,7 +5,8 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use ecconfigd_accounts::{
-    ADMIN, HtDigestLine, REALM, Role, SERVICE, SvnAccess, SvnRight, check_name, htdigest_lines,
+    ADMIN, HtDigestLine, REALM, Rights, Role, SERVICE, SubclusterScope, SvnAccess, SvnRight,
+    check_name, htdigest_lines,
 };
 use ecconfigd_momentum::GLOBAL;
 
@@ -15,7 +16,7 @@ use super::Error;
 #[derive(PartialEq)]
 pub struct MigratedRights {
     /// The accounts, by name.
-    pub accounts: Vec<(HtDigestLine, Role)>,
+    pub accounts: Vec<(HtDigestLine, Rights)>,
     /// Lines for the settings in `global`. Empty if every administrator could change everything.
     pub writers: Vec<String>,
     /// How the administrators were chosen.
@@ -104,7 +105,7 @@ impl MigratedRights {
         let Some(access) = access else {
             for line in users {
                 let role = chosen_role(&line.user, Role::default_for(&line.user), named);
-                rights.accounts.push((line, role));
+                rights.accounts.push((line, Rights { role, ..Rights::ALL }));
             }
             return Ok(rights);
         };
@@ -114,8 +115,8 @@ impl MigratedRights {
         }
         let access_paths = access_paths(access, subclusters);
         for line in users {
-            if let Some(role) = role(&line.user, access, &access_paths, named, not_migrated) {
-                rights.accounts.push((line, role));
+            if let Some(own) = rights_of(&line.user, access, &access_paths, named, not_migrated) {
+                rights.accounts.push((line, own));
             }
         }
         rights.writers = rights.writers_rules(access, &access_paths, not_migrated);
@@ -158,7 +159,10 @@ impl MigratedRights {
 
     /// The names of the accounts that get this role.
     pub fn with_role(&self, role: Role) -> impl Iterator<Item = &str> {
-        self.accounts.iter().filter(move |(_, other)| *other == role).map(|(line, _)| &*line.user)
+        self.accounts
+            .iter()
+            .filter(move |(_, rights)| rights.role == role)
+            .map(|(line, _)| &*line.user)
     }
 
     /// Whether the first start will create the administrator `admin`.
@@ -227,13 +231,13 @@ fn users(
     users
 }
 
-fn role(
+fn rights_of(
     user: &str,
     access: &SvnAccess,
     access_paths: &[AccessPath<'_>],
     named: &[String],
     not_migrated: &mut Vec<String>,
-) -> Option<Role> {
+) -> Option<Rights> {
     let rights: Vec<SvnRight> =
         access_paths.iter().map(|access_path| access_path.right(user, access)).collect();
     let role = match rights.iter().max()? {
@@ -247,11 +251,20 @@ fn role(
     };
     let role = chosen_role(user, role, named);
 
-    for (access_path, right) in access_paths.iter().zip(&rights) {
+    let paths = || access_paths.iter().zip(&rights);
+    let readable = paths().filter(|(_, right)| **right != SvnRight::NoAccess);
+    let readable: BTreeSet<String> = readable.map(|(path, _)| path.subcluster.to_owned()).collect();
+    let sees =
+        |path: &AccessPath<'_>| path.subcluster == GLOBAL || readable.contains(path.subcluster);
+    // The nodes share one account, and whoever is named on the command line has to manage the site.
+    let is_limited = role != Role::Service
+        && !named.iter().any(|name| name == user)
+        && !access_paths.iter().all(sees);
+    for (access_path, right) in paths().filter(|(path, _)| !is_limited || sees(path)) {
         if *right == SvnRight::NoAccess {
             not_migrated.push(format!(
                 "the rule that {user} may not read {access_path} \
-                 (every account can read everything)"
+                 (an account reads all of global and of its subclusters)"
             ));
         }
     }
@@ -264,7 +277,9 @@ fn role(
              who can also manage subclusters, nodes and servers)"
         ));
     }
-    Some(role)
+    let subclusters =
+        if is_limited { SubclusterScope::Only(readable) } else { SubclusterScope::All };
+    Some(Rights { role, subclusters })
 }
 
 /// The administrators who may change `access_path`. An administrator without any write access in svn-access was
@@ -319,6 +334,29 @@ mod tests {
             assert!(rights.writers.is_empty());
         }
         assert!(matches!(rights(None, &["nobody"]), Err(Error::UnknownName { .. })));
+    }
+
+    #[test]
+    fn account_is_limited_to_the_subclusters_that_it_could_read() {
+        let line = |user| format!("{user}:realm:{:032}\n", 0);
+        let passwords = ["admin", "ecuser", "lists", "ops"].map(line).concat();
+        let access =
+            SvnAccess::parse("[/]\nadmin = rw\n[west:/]\necuser = r\nlists = r\nops = rw\n", &[]);
+        let subclusters = [("east", "/boot".into()), ("west", "/boot".into())];
+        let migrated = MigratedRights::new(
+            &passwords,
+            None,
+            Some(&access),
+            &subclusters,
+            &[],
+            &mut Vec::new(),
+        );
+        let scopes = migrated
+            .unwrap()
+            .accounts
+            .into_iter()
+            .map(|(_, rights)| rights.subclusters.to_string());
+        assert_eq!(Vec::from_iter(scopes), ["all subclusters", "all subclusters", "west", "west"]);
     }
 
     #[test]

@@ -6,7 +6,7 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::Path;
 use std::time::SystemTime;
 
-use ecconfigd_accounts::{AccountsFile, StoredAccounts};
+use ecconfigd_accounts::{AccountsFile, StoredAccount, StoredAccounts};
 use ecconfigd_base::files::{self, ActingAsOwner, Owner};
 use ecconfigd_base::layout::Layout;
 use ecconfigd_git::libgit2;
@@ -50,8 +50,9 @@ impl Staging {
     /// Writes the migrated accounts to the staged accounts file.
     pub fn write_accounts(&self, rights: &MigratedRights) -> Result<(), Error> {
         let mut accounts = StoredAccounts::new();
-        for (line, role) in &rights.accounts {
-            accounts.insert(line.user.clone(), line.account(*role)?);
+        for (line, rights) in &rights.accounts {
+            let account = StoredAccount { rights: rights.clone(), ..line.account(rights.role)? };
+            accounts.insert(line.user.clone(), account);
         }
         Ok(AccountsFile::of(&self.layout).write(&accounts)?)
     }

@@ -79,8 +79,7 @@ def _run_rounds(site, args):
             _report("restoring the whole cluster from a backup")
             before_restore = {node.name: node.active() for node in site.nodes}
             backups.restore_cluster(site, rng.choice(list(site.backups)))
-            checkpoint.settle(site, before_restore)
-            checkpoint.repair(site, operators)
+            checkpoint.repair(site, operators, before_restore)
             site.transcript.write(site.directory / "transcript.jsonl")
             site.transcript = Transcript()
             earlier = totals + collections.Counter(["restore"])

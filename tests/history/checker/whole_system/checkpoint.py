@@ -16,15 +16,12 @@ USUAL_TIME = 40
 AWAITS_A_PERSON = ("stopped", "paused", "frozen", "blocked")
 
 
-def settle(site, before_restore=None):
-    """Without anybody's help, each rollout ends or says whom it waits for, and each status matches the mail servers.
-
-    After a restore of the cluster, `before_restore` has the markers that each node was running, by its name.
-    """
+def settle(site):
+    """Without anybody's help, each rollout ends or says whom it waits for, and each status matches the mail servers."""
 
     def attempt():
         _finish_failed_starts(site)
-        return list(_differences(site, must_be_complete=False, before_restore=before_restore))
+        return list(_differences(site, must_be_complete=False))
 
     _eventually("without faults", attempt)
     site.transcript.close_unknown()
@@ -39,10 +36,15 @@ def _finish_failed_starts(site):
             request.finish(OK, request.response)
 
 
-def repair(site, operators):
-    """With the documented commands, the newest release reaches every node."""
+def repair(site, operators, before_restore=None):
+    """With the documented commands, the newest release reaches every node.
+
+    After a restore of the cluster, `before_restore` has the markers that each node was running, by its name.
+    """
 
     def attempt():
+        if before_restore:
+            _discard_lost_files(site, before_restore)
         for operator in operators:
             with contextlib.suppress(Unavailable):
                 operator.author.remove_bad_changes()
@@ -52,6 +54,17 @@ def repair(site, operators):
         return list(_differences(site, must_be_complete=True))
 
     _eventually("of repairs", attempt)
+
+
+def _discard_lost_files(site, before_restore: dict) -> None:
+    for subcluster in SUBCLUSTERS:
+        stop = (site.rollout(site.members[0], subcluster) or {}).get("stop", {})
+        if not stop or not stop.get("has_nodes_ahead"):
+            continue
+        ahead = [node for node in site.nodes if node.name in {named["node"] for named in stop["nodes"]}]
+        if changed := [node.name for node in ahead if node.active() != before_restore[node.name]]:
+            raise RuntimeError(f"{changed} have not kept their files after the restore")
+        site.on_node(site.begin("setup"), ahead[0], "rollout", "retry", "--allow-older")
 
 
 def discard_edits(site):
@@ -83,7 +96,7 @@ def _eventually(when, find_problems):
         time.sleep(1)
 
 
-def _differences(site, must_be_complete, before_restore=None):
+def _differences(site, must_be_complete):
     first = site.members[0]
     statuses = {subcluster: site.rollout(first, subcluster) for subcluster in SUBCLUSTERS}
     keys = site.get("read", first, "/node-keys?consistent")
@@ -110,7 +123,6 @@ def _differences(site, must_be_complete, before_restore=None):
             yield f"{len(listings)} members list {node.name} {len(rows)} times"
         else:
             comparison = _Comparison(node, site.edits[node.name], histories)
-            is_unchanged_by_restore = before_restore and before_restore[node.name] == node.active()
             if (must_be_complete or not any(row["held"] for row in rows)) and (fault := node.smtp_fault()):
                 yield f"{node.name} {fault}"
             for row in rows:
@@ -118,7 +130,7 @@ def _differences(site, must_be_complete, before_restore=None):
                 if must_be_complete:
                     yield from comparison.with_newest(row)
                 elif not row["held"]:
-                    yield from comparison.with_rollout(statuses[node.subcluster], row, is_unchanged_by_restore)
+                    yield from comparison.with_rollout(statuses[node.subcluster], row)
 
 
 class _Comparison:
@@ -142,16 +154,13 @@ class _Comparison:
         if row["health"] == ("healthy" if markers.bad(self.active) else "unhealthy"):
             yield f"{self.name} is shown as {row['health']}, with the bad changes {list(markers.bad(self.active))}"
 
-    def with_rollout(self, status, row, is_unchanged_by_restore):
+    def with_rollout(self, status, row):
         revisions = [status["stable"][half]["revision"] for half in ("own", GLOBAL)]
         stable = self._markers(revisions)
         if unproven := markers.bad(self.active):
             yield f"{self.name} has not reverted {unproven}"
         difference = stable ^ self.active
         if row["state"] == "failed":
-            # If it has rejected the restored release, it keeps one that is newer than the backup.
-            if is_unchanged_by_restore:
-                return
             # It may have rejected the stable release too, and then runs an earlier one.
             earlier = [history[number].markers for history, last in zip(self.histories, revisions) for number in range(1, last + 1)]
             difference = set(self.active).difference(*earlier)

@@ -18,9 +18,9 @@ impl Acknowledgments {
                 found.extend(waiting.drain(..).map(|code| (line, code)));
                 last_line = Some(line);
             } else if last_line == Some(line) {
-                found.extend(codes(token.text(text)).map(|code| (line, code)));
+                found.extend(acknowledged_codes(token.text(text)).map(|code| (line, code)));
             } else {
-                waiting.extend(codes(token.text(text)));
+                waiting.extend(acknowledged_codes(token.text(text)));
             }
         }
         found.sort_unstable();
@@ -42,7 +42,7 @@ impl Acknowledgments {
 }
 
 /// The codes that a comment lists. Any text after them is the reason.
-fn codes(comment: &str) -> impl Iterator<Item = Code> {
+pub(crate) fn acknowledged_codes(comment: &str) -> impl Iterator<Item = Code> {
     let directive = comment.trim_start_matches(['#', '/', '*', ' ', '\t']).strip_prefix("eccfg:");
     let list =
         directive.and_then(|rest| rest.trim_start().strip_prefix("allow")).unwrap_or_default();

@@ -35,7 +35,7 @@ use std::sync::Arc;
 use ecconfigd_momentum::answers::Product;
 use ecconfigd_momentum::config::{Code, Diagnostic};
 
-pub(crate) use self::acknowledgments::Acknowledgments;
+pub(crate) use self::acknowledgments::{Acknowledgments, acknowledged_codes};
 pub use self::listeners::smtp_listeners;
 use self::losses::Losses;
 use self::removals::PolicyScripts;

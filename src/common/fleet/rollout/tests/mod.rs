@@ -1,5 +1,6 @@
 mod default_plan;
 mod good_changes;
+mod lost;
 mod queue;
 mod site;
 mod waves;

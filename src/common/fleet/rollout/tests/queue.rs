@@ -213,10 +213,10 @@ fn nodes_that_caused_a_stop_are_known_until_it_ends() {
 }
 
 #[test]
-fn restore_stops_the_changes_that_are_not_in_a_direct_rollout() {
+fn restore_stops_every_pending_change() {
     for (before, after) in [
         ("commit a", "= stopped 11, retry, = running updates 21"),
-        ("commit a now, commit b", "= running updates 22, 0 confirmed, = stopped 22"),
+        ("commit a now, commit b", "= stopped 11"),
         ("commit a now, 0 confirmed", "= complete 22"),
     ] {
         let mut site = Site::new(WAVES, 2);
@@ -318,6 +318,7 @@ fn command_fails_unless_it_applies_to_the_release_that_the_status_showed() {
         site.run(script);
         let command = PlannerCommand::Control {
             accepts: false,
+            allows_older: false,
             subcluster: name.into(),
             action,
             release: release(2, 1).id(),

@@ -133,6 +133,7 @@ impl Site {
 
     pub(in crate::rollout) fn with_input<T>(&self, run: impl FnOnce(&PlannerInput<'_>) -> T) -> T {
         run(&PlannerInput {
+            can_store_losses: true,
             now: time(self.now),
             is_clock_confirmed: true,
             leading_since: time(self.leading_since),
@@ -184,6 +185,7 @@ impl Site {
             release: self.status("west").target(command).unwrap().id(),
             stop_time: None,
             accepts,
+            allows_older: false,
             by: "admin".into(),
         })
     }

@@ -206,6 +206,7 @@ impl World {
             release: status.target(action).unwrap().id(),
             stop_time: status.stop.map(|stop| stop.time),
             accepts: false,
+            allows_older: false,
             by: ADMINISTRATOR.to_owned(),
         }
     }
@@ -288,6 +289,7 @@ impl World {
             *keys.entry(subcluster.to_owned()).or_default() += usize::from(!is_held);
         }
         action(&PlannerInput {
+            can_store_losses: true,
             now: self.now,
             is_clock_confirmed: true,
             leading_since: self.leading_since,

@@ -7,7 +7,7 @@ use ecconfigd_git::protocol::{FORCE_INVALID, NOW, RETRY};
 
 use crate::cli::time::parse_timeout;
 
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub struct CommitOptions {
     /// Add all untracked files without prompting. The combined form -am does not add them, as in git.
     #[arg(short, long)]
@@ -30,7 +30,7 @@ pub struct CommitOptions {
 }
 
 // The options of every command that commits.
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub struct SubmitOptions {
     /// Commit message [default: a summary of the change].
     #[arg(short, long, value_name = "TEXT", allow_hyphen_values = true)]
@@ -51,7 +51,7 @@ pub struct SubmitOptions {
     pub wait: CommitWaitOptions,
 }
 
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub struct DeployOptions {
     /// Accept the change even if it fails validation. The reason is recorded.
     #[arg(long, value_name = "REASON", value_parser = reason)]
@@ -65,7 +65,7 @@ pub struct DeployOptions {
     pub retry: bool,
 }
 
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub struct CommitWaitOptions {
     /// Wait until all nodes run the change. Exit with status 1 if its rollout stops or time runs out, and with 13 if it
     /// completes but a node lacks the change or needs a restart for it.

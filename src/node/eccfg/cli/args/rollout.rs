@@ -74,6 +74,10 @@ pub enum RolloutCommand {
         /// changes roll out by themselves while both only report, and later commits follow as usual.
         #[arg(long)]
         accept: bool,
+        /// Discard the files of nodes that keep a release which the servers have lost, as after a restore. To
+        /// bring them back instead, run `eccfg commit --retry` on one of those nodes.
+        #[arg(long, conflicts_with = "accept")]
+        allow_older: bool,
     },
 }
 

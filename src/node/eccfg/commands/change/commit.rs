@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use ecconfigd_agent::{
-    TreeCheck, UpdateMode, expire_scan, is_node_working_copy, is_reload_enabled,
+    TreeCheck, UpdateMode, expire_scan, is_ahead, is_node_working_copy, is_reload_enabled,
     pull_through_rollout, reload_command, report_status, secrets,
 };
 use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::print::{self, printable, printable_list, printable_truncated_list};
+use ecconfigd_base::secret_path;
 use ecconfigd_client::WaveEntry;
 use ecconfigd_worktree::{
     Checkout, FileEdits, FileStatus, LocalChange, SecretCache, TreeFiles, TreeValidator,
@@ -15,10 +16,12 @@ use ecconfigd_worktree::{
 };
 use git2::Oid;
 
+use super::choose::{changes_to_commit, named_paths};
+use super::lost;
+use super::private_keys::KeyEncrypter;
 use crate::Error;
 use crate::cli::args::CommitOptions;
-use crate::cli::paths::{is_within, resolve};
-use crate::cli::selection::{select, selected_changes};
+use crate::cli::paths::resolve;
 use crate::commands::rollout::{request_status, undo_command};
 use crate::commands::secret::ensure_no_edited_plaintext;
 use crate::commit::draft::{ChangeRecipe, DraftChange};
@@ -40,9 +43,9 @@ pub fn run(
 ) -> Result<Completion, Error> {
     let (lock, working_copy) = session.lock_working_copy()?;
     working_copy.ensure_no_conflicts()?;
-    ensure_no_edited_plaintext(&working_copy)?;
-    let changes = changes_to_commit(session, options, &working_copy)?;
-    if changes.is_empty() && options.after.is_none() {
+    let changes = prepare_changes(session, options, &working_copy, &lock)?;
+    let is_restoring = options.submit.deploy.retry && is_ahead(&working_copy);
+    if changes.is_empty() && options.after.is_none() && !is_restoring {
         session.output.info("Nothing to commit");
         drop(lock);
         return finish(session, &options.submit.wait, &NewRevisions::default());
@@ -55,6 +58,18 @@ pub fn run(
     let remote = session.connect(&working_copy, first, LoginAs::Caller)?;
     let mut submitter = Submitter::new(session, &options.submit, remote, lock, submission);
     submitter.proposes = options.propose;
+    let lost =
+        is_restoring.then(|| lost::edits(&mut submitter, &working_copy, &edits)).transpose()?;
+    let sent = lost.as_ref().unwrap_or(&edits);
+    if is_restoring && sent.is_empty() {
+        let subcluster = &working_copy.own_checkout().subcluster;
+        return Err(Error::refused(
+            "nothing to bring back: the servers have the files of this node",
+            [&format!(
+                "to go on, run `eccfg rollout retry --allow-older --subcluster {subcluster}`"
+            )],
+        ));
+    }
     let earlier = match &options.after {
         Some(name) => {
             let named = named_paths(options, &working_copy)?;
@@ -63,7 +78,7 @@ pub fn run(
         None => None,
     };
     let edit = |checkout: &Checkout, newest: &TreeFiles| {
-        let local = edits_of(&edits, checkout);
+        let local = edits_of(sent, checkout);
         if let Some(earlier) = &earlier
             && let Some(files) = earlier.edit(checkout, newest, local.map(|local| &local.edits))?
         {
@@ -74,7 +89,7 @@ pub fn run(
             None => Ok(newest.clone()),
         }
     };
-    let checkouts = edits.iter().map(|local| local.checkout).collect();
+    let checkouts = sent.iter().map(|local| local.checkout).collect();
     let recipe = ChangeRecipe { checkouts, edit: &edit };
 
     let draft = match &earlier {
@@ -90,12 +105,18 @@ pub fn run(
     if !submitter.review_draft(&draft, None)? {
         return Ok(Completion::Done);
     }
-    let message = choose_message(&mut submitter, options, &working_copy, &changes)?;
+    let default = match &options.after {
+        _ if is_restoring => "Bring back the changes that the servers have lost".to_owned(),
+        Some(earlier) if changes.is_empty() => format!("Undo change {earlier}"),
+        _ => default_message(&working_copy, &changes),
+    };
+    let message =
+        choose_message(&mut submitter, options, default, &summary(&working_copy, &changes))?;
     // A prompt releases the lock, so a pull may have replaced the files that the edits are based on.
     submitter.lock()?;
     let current = session.working_copy()?;
     ensure_not_updated(&heads, &current)?;
-    print_changes(session, &working_copy, &changes, &draft);
+    print_changes(session, sent, &draft);
     let pushed = match submitter.push(draft, &message)? {
         PushOutcome::Committed(pushed) => pushed,
         PushOutcome::Proposed(proposal) => {
@@ -120,6 +141,26 @@ pub fn run(
     // This releases the lock, which a pull needs.
     drop(submitter);
     conclude(session, options, &current, &pushed, messages, submission)
+}
+
+/// Chooses the changes to commit, and turns the private keys among them into secrets.
+fn prepare_changes(
+    session: &Session,
+    options: &CommitOptions,
+    working_copy: &WorkingCopy,
+    lock: &WorkingCopyLock,
+) -> Result<Vec<LocalChange>, Error> {
+    let is_dry_run = options.submit.dry_run;
+    let keys = KeyEncrypter { session, working_copy, lock, is_dry_run };
+    let renewed = keys.renew()?;
+    ensure_no_edited_plaintext(working_copy, &renewed)?;
+    let mut options = options.clone();
+    for file in &mut options.files {
+        if renewed.contains(&resolve(working_copy, file)?) {
+            file.as_mut_os_string().push(secret_path::SUFFIX);
+        }
+    }
+    keys.encrypt(changes_to_commit(session, &options, working_copy)?)
 }
 
 /// A pull does not help with edits that overlap stopped changes, because a node does not get those.
@@ -187,20 +228,15 @@ fn reset_proposed(
 fn choose_message(
     submitter: &mut Submitter<'_>,
     options: &CommitOptions,
-    working_copy: &WorkingCopy,
-    changes: &[LocalChange],
+    default: String,
+    summary: &[String],
 ) -> Result<String, Error> {
     let session = submitter.session;
-    let default = match &options.after {
-        Some(earlier) if changes.is_empty() => format!("Undo change {earlier}"),
-        _ => default_message(working_copy, changes),
-    };
-    let summary = summary(working_copy, changes);
     let given = options.submit.message.as_deref();
     if given.is_none() && session.output.can_prompt() {
         submitter.unlock();
     }
-    message_or_prompt(session, given, default, &summary)
+    message_or_prompt(session, given, default, summary)
 }
 
 /// Says how the pushed commits reach the nodes, and waits for that with `--wait`.
@@ -339,14 +375,17 @@ fn summary(working_copy: &WorkingCopy, changes: &[LocalChange]) -> Vec<String> {
 }
 
 /// The local changes to one checkout.
-struct LocalEdits<'a> {
-    checkout: &'a Checkout,
-    /// The files of the checked-out commit.
-    base: TreeFiles,
-    edits: FileEdits,
+pub(super) struct LocalEdits<'a> {
+    pub checkout: &'a Checkout,
+    /// The files that were edited.
+    pub base: TreeFiles,
+    pub edits: FileEdits,
 }
 
-fn edits_of<'a>(all: &'a [LocalEdits<'a>], checkout: &Checkout) -> Option<&'a LocalEdits<'a>> {
+pub(super) fn edits_of<'a>(
+    all: &'a [LocalEdits<'a>],
+    checkout: &Checkout,
+) -> Option<&'a LocalEdits<'a>> {
     all.iter().find(|local| local.checkout.subcluster == checkout.subcluster)
 }
 
@@ -381,28 +420,21 @@ fn record_commits(
     Ok(())
 }
 
-fn print_changes(
-    session: &Session,
-    working_copy: &WorkingCopy,
-    changes: &[LocalChange],
-    draft: &DraftChange<'_>,
-) {
-    for change in changes {
-        if draft.part(&working_copy.checkouts[change.checkout]).is_some() {
-            let path = working_copy.path_of(change);
-            session.output.info(format_args!("{:<15}{}", verb(change.status), printable(&path)));
+fn print_changes(session: &Session, all: &[LocalEdits<'_>], draft: &DraftChange<'_>) {
+    for LocalEdits { checkout, base, edits } in
+        all.iter().filter(|local| draft.part(local.checkout).is_some())
+    {
+        for (path, file) in edits {
+            let verb = match file {
+                None => "Deleting",
+                Some(_) if base.contains_key(path) => "Sending",
+                Some(_) => "Adding",
+            };
+            session.output.info(format_args!("{verb:<15}{}", printable(&checkout.tree_path(path))));
         }
     }
     if !draft.parts.is_empty() {
         session.output.info("Transmitting file data.");
-    }
-}
-
-fn verb(status: FileStatus) -> &'static str {
-    match status {
-        FileStatus::Added | FileStatus::Unknown | FileStatus::Ignored => "Adding",
-        FileStatus::Deleted | FileStatus::Missing => "Deleting",
-        _ => "Sending",
     }
 }
 
@@ -456,103 +488,6 @@ fn apply_edits(
         return Err(Error::Refused(Message::new(message).hints(hints)));
     }
     Ok(with_edits(newest, edits))
-}
-
-/// Selects the changes to commit. New and missing files need an option or the user's confirmation. A file named on the
-/// command line is always included, even if it is ignored.
-///
-/// # Errors
-/// [`Error::Undecided`] if there are new or missing files and no terminal. Skipping them could deploy half of a
-/// change.
-pub fn changes_to_commit(
-    session: &Session,
-    options: &CommitOptions,
-    working_copy: &WorkingCopy,
-) -> Result<Vec<LocalChange>, Error> {
-    let named = named_paths(options, working_copy)?;
-    let is_named = |change: &LocalChange| named.contains(&working_copy.path_of(change));
-    // A named file may exist only in the earlier change.
-    let mut changes = match options.after {
-        Some(_) => select(working_copy, &options.files, working_copy.changes()?)?,
-        None => selected_changes(working_copy, &options.files)?,
-    };
-    if !named.is_empty() {
-        changes.extend(working_copy.ignored_files()?.into_iter().filter(is_named));
-    }
-
-    // Naming a new or entirely deleted directory selects everything in it.
-    let tracked = working_copy.tracked_files()?;
-    let is_new_or_deleted = |directory: &&Vec<u8>| {
-        !working_copy.exists(directory) || !tracked.iter().any(|file| is_within(file, directory))
-    };
-    let directories: Vec<&Vec<u8>> = named.iter().filter(is_new_or_deleted).collect();
-    let is_selected = |change: &LocalChange| {
-        let path = working_copy.path_of(change);
-        is_named(change) || directories.iter().any(|directory| is_within(&path, directory))
-    };
-
-    let mut prompter = Prompter { session, working_copy, last: None, undecided: Vec::new() };
-    let mut accepted = Vec::new();
-    for change in changes {
-        let is_accepted = match change.status {
-            FileStatus::Unknown => {
-                options.add_all || is_selected(&change) || prompter.confirm_add(&change)?
-            }
-            FileStatus::Missing => {
-                options.delete_all || is_selected(&change) || prompter.confirm_delete(&change)
-            }
-            _ => true,
-        };
-        if is_accepted {
-            accepted.push(change);
-        }
-    }
-    if !prompter.undecided.is_empty() {
-        return Err(Error::Undecided(prompter.undecided));
-    }
-    working_copy.secrets().ensure_no_plaintext(&accepted)?;
-    Ok(accepted)
-}
-
-fn named_paths(options: &CommitOptions, working_copy: &WorkingCopy) -> Result<Vec<Vec<u8>>, Error> {
-    options.files.iter().map(|file| resolve(working_copy, file)).collect()
-}
-
-/// Asks the user about new and missing files.
-struct Prompter<'a> {
-    session: &'a Session,
-    working_copy: &'a WorkingCopy,
-    /// The last new path and the user's decision, so that a new directory needs only one prompt.
-    last: Option<(Vec<u8>, bool)>,
-    /// The paths that could not be confirmed because there is no terminal.
-    undecided: Vec<Vec<u8>>,
-}
-
-impl Prompter<'_> {
-    fn confirm_add(&mut self, change: &LocalChange) -> Result<bool, Error> {
-        let path = self.working_copy.path_of(change);
-        if let Some((new, answer)) = &self.last
-            && is_within(&path, new)
-        {
-            return Ok(*answer);
-        }
-        let new = self.working_copy.new_directory_of(change)?.unwrap_or(path);
-        let answer = self.confirm("Add", &new);
-        self.last = Some((new, answer));
-        Ok(answer)
-    }
-
-    fn confirm_delete(&mut self, change: &LocalChange) -> bool {
-        self.confirm("Delete", &self.working_copy.path_of(change))
-    }
-
-    fn confirm(&mut self, action: &str, path: &[u8]) -> bool {
-        let question = format_args!("{action} {}?", printable(path));
-        self.session.output.confirm(question).unwrap_or_else(|| {
-            self.undecided.push(path.to_owned());
-            false
-        })
-    }
 }
 
 /// Brings the plaintexts up to date after a commit in this working copy, which may include ciphertexts from elsewhere.

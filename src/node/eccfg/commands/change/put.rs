@@ -7,11 +7,14 @@ use ecconfigd_agent::{
     load_redactor,
 };
 use ecconfigd_base::print::printable;
+use ecconfigd_base::secret_path;
 use ecconfigd_client::{PasswordSource, RedactedFile, SaveResult};
 use ecconfigd_momentum::assumptions::RUNNING_REQUEST;
+use ecconfigd_momentum::masking::contains_private_key;
 use ecconfigd_validation::RUNNING_FILE;
 use ecconfigd_worktree::{Checkout, FILE, FileVersion, LINK, TreeFiles, blocking_file};
 
+use super::private_keys::{encrypt_key, must_be_secret};
 use crate::Error;
 use crate::cli::args::PutOptions;
 use crate::cli::paths::resolve;
@@ -61,10 +64,25 @@ fn put_file(
             ["include the file name in the destination"],
         ));
     }
-    working_copy.secrets().ensure_not_secret(&tree_path, content)?;
-    let remote = session.connect(&working_copy, checkout, LoginAs::Caller)?;
+    let committed = checkout.files(Some(working_copy.head(checkout)?))?;
+    let secret = secret_path::encrypted(path);
+    let is_key = committed.contains_key(&secret) && contains_private_key(content)
+        || must_be_secret(&working_copy, checkout, &committed, (path, content))?;
+    if !is_key {
+        working_copy.secrets().ensure_not_secret(&tree_path, content)?;
+    }
+    let mut remote = session.connect(&working_copy, checkout, LoginAs::Caller)?;
+    let encrypt = || encrypt_key(session, &mut remote, checkout, (&tree_path, content));
+    let ciphertext = is_key.then(encrypt).transpose()?;
     let mut submitter = Submitter::new(session, &options.submit, remote, lock, submission);
-    let edit = |checkout: &Checkout, files: &TreeFiles| with_file(checkout, files, path, content);
+    let edit = |checkout: &Checkout, files: &TreeFiles| {
+        let Some(ciphertext) = &ciphertext else {
+            return with_file(checkout, files, path, content);
+        };
+        let mut files = with_file(checkout, files, &secret, ciphertext.as_bytes())?;
+        files.remove(path);
+        Ok(files)
+    };
     let draft = submitter.draft(ChangeRecipe::of(checkout, &edit))?;
     if !submitter.review_draft(&draft, None)? {
         return Ok(Completion::Done);

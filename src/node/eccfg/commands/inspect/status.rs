@@ -116,7 +116,8 @@ impl CommandReport for StatusReport {
             let path = self.working_copy.path_of(change);
             output.print(format_args!("{}    {}", change.status, printable(&path)));
         }
-        if let Err(error @ Error::Refused(_)) = ensure_no_edited_plaintext(&self.working_copy) {
+        if let Err(error @ Error::Refused(_)) = ensure_no_edited_plaintext(&self.working_copy, &[])
+        {
             output.warn(error);
         }
         Ok(())

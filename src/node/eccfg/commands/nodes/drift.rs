@@ -78,8 +78,8 @@ fn or_explanation(lines: Result<Option<String>, client::Error>) -> Result<String
     match lines {
         Ok(Some(lines)) => Ok(lines),
         Ok(None) => Ok("The node has not uploaded the diff yet.\n".to_owned()),
-        Err(client::Error::UnknownNode(_)) => {
-            Ok("To see the diff, log in with `--username NAME`.\n".to_owned())
+        Err(client::Error::UnknownNode(_) | client::Error::Authentication(_)) => {
+            Ok("To see the diff, log in as an administrator of this subcluster with `--username NAME`.\n".to_owned())
         }
         Err(error) => Err(error.into()),
     }

@@ -44,6 +44,7 @@ pub fn run(
     let (mut remote, _) = session.connect_to_any(login)?;
     let subcluster = session.subcluster_or_own(options.subcluster.as_deref())?;
     let accept = matches!(command, Retry { accept: true, .. });
+    let allow_older = matches!(command, Retry { allow_older: true, .. });
     let (action, target) = match command {
         Status => {
             let status = request_status(&mut remote, &subcluster)?;
@@ -69,8 +70,13 @@ pub fn run(
         }
         Retry { target, .. } => (RolloutAction::Retry, target),
     };
+    let request = |status: &RolloutStatus| RolloutRequest {
+        accept,
+        allow_older,
+        ..RolloutRequest::for_status(action, status)
+    };
     let result =
-        control(session, &mut remote, &subcluster, action, accept, target.revision.as_deref())?;
+        control(session, &mut remote, &subcluster, action, request, target.revision.as_deref())?;
     printer.set_result(result);
     Ok(())
 }
@@ -120,7 +126,7 @@ fn control(
     remote: &mut Remote,
     subcluster: &str,
     action: RolloutAction,
-    accept: bool,
+    request: impl FnOnce(&RolloutStatus) -> RolloutRequest,
     named: Option<&str>,
 ) -> Result<RolloutResult, Error> {
     let named = named.map(parse_revision).transpose()?.flatten();
@@ -138,8 +144,8 @@ fn control(
         ));
     }
 
-    let request = RolloutRequest { accept, ..RolloutRequest::for_status(action, &before) };
-    let mut after: RolloutStatus = remote.send(Method::POST, &path(subcluster), &request)?;
+    let mut after: RolloutStatus =
+        remote.send(Method::POST, &path(subcluster), &request(&before))?;
     subcluster.clone_into(&mut after.subcluster);
     let is_repeat = matches!(action, RolloutAction::Pause | RolloutAction::Resume)
         && before.state == after.state;

@@ -5,6 +5,7 @@ use ecconfigd_api::{
     WaitReason, WaveStatus, WaveVerdict, WindowStatus,
 };
 use ecconfigd_base::message::shorten;
+use ecconfigd_base::print::sentence;
 use ecconfigd_base::time::utc;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_validation::counted;
@@ -58,6 +59,9 @@ fn first_sentence(status: &RolloutStatus, nodes: Option<&NodeTally>) -> String {
     }
     if status.revision.is_none() {
         return format!("Subcluster {} has no revision.", clean(&status.subcluster));
+    }
+    if stop::hints_for_nodes_ahead(status).is_some() {
+        return "Rollouts have stopped, because nodes are ahead of the servers.".to_owned();
     }
     format!("Rollout of {}{}.", progress(status), nodes.map(NodeTally::counts).unwrap_or_default())
 }
@@ -304,6 +308,9 @@ fn commands(status: &RolloutStatus, context: &StatusContext<'_>) -> Vec<String> 
     let name = clean(&worst.unwrap_or(status).subcluster);
     let run = |action: &str| format!("run `eccfg rollout {action} --subcluster {name}`.");
     match status.state {
+        _ if let Some(hints) = stop::hints_for_nodes_ahead(status) => {
+            hints.map(|hint| sentence(&hint)).into()
+        }
         RolloutPhase::Stopped => {
             let revert = stop::undo_command(status, context.local);
             let revert = revert.map(|command| format!("To undo it, {command}."));

@@ -39,7 +39,8 @@ fn failed_node(FailedNode { node, reason, failure }: &FailedNode) -> Vec<String>
 
 /// How to undo the stopped change, starting with "run". `local` is the subcluster of this node's working copy.
 pub fn undo_command(status: &RolloutStatus, local: Option<&str>) -> Option<String> {
-    let (subcluster, selector) = status.stop.as_ref()?.selector();
+    let (subcluster, selector) =
+        status.stop.as_ref().filter(|stop| !stop.has_nodes_ahead)?.selector();
     let place = match subcluster {
         _ if Some(subcluster) == local => String::new(),
         GLOBAL => " --global".to_owned(),
@@ -51,6 +52,12 @@ pub fn undo_command(status: &RolloutStatus, local: Option<&str>) -> Option<Strin
         ChangeSelector::Stop(_) | ChangeSelector::After(_) => String::new(),
     };
     Some(format!("run `eccfg undo{place}{change}`"))
+}
+
+/// The ways on, if nodes are ahead of the servers. No other command ends such a stop.
+pub fn hints_for_nodes_ahead(status: &RolloutStatus) -> Option<[String; 2]> {
+    let stop = status.stop.as_ref().filter(|stop| stop.has_nodes_ahead)?;
+    Some(RolloutStop::hints_for_nodes_ahead(&clean(&stop.subcluster)))
 }
 
 /// How to commit a fix, starting with "run".

@@ -97,6 +97,7 @@ fn stopped() -> RolloutStatus {
         ..NodeFailure::default()
     };
     let stop = RolloutStop {
+        has_nodes_ahead: false,
         change: ecconfigd_git::protocol::Id::from_hex(&b"3f2a91c0".repeat(5)).unwrap(),
         subcluster: "default".into(),
         release: release(14, 3),

@@ -644,6 +644,9 @@ impl<'a> Waiter<'a> {
             message =
                 message.note(format!("{} is held back until the stop is resolved", change.name()));
         }
+        if let Some(hints) = stop::hints_for_nodes_ahead(status) {
+            return Error::Refused(message.hints(hints));
+        }
         let local = crate::connection::own_subcluster(self.session);
         let revert = stop::undo_command(status, local.as_deref())
             .map(|command| format!("to undo it, {command}"));

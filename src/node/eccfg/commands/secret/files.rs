@@ -51,22 +51,30 @@ fn not_a_secret(path: &[u8]) -> Error {
     )
 }
 
+/// The secrets whose plaintext somebody has edited or replaced.
+pub fn edited_secrets(working_copy: &WorkingCopy) -> Result<Vec<LocalSecret>, Error> {
+    if !working_copy.secrets().exist()? {
+        return Ok(Vec::new());
+    }
+    let mut secrets = working_copy.secrets().list()?;
+    secrets.retain(|secret| {
+        matches!(secret.plaintext, PlaintextState::Edited | PlaintextState::Replaced)
+            && secret.current.is_some()
+    });
+    Ok(secrets)
+}
+
 /// Checks that no plaintext was edited directly. Such an edit is not a local change, so a commit would deploy the other
 /// changes without it, and then undo it.
 ///
 /// # Errors
 /// [`Error::Refused`] for the first edited plaintext, or [`Error::Worktree`] if the secrets cannot be read.
-pub fn ensure_no_edited_plaintext(working_copy: &WorkingCopy) -> Result<(), Error> {
-    if !working_copy.secrets().exist()? {
-        return Ok(());
-    }
-    let is_edited = |secret: &LocalSecret| {
-        matches!(secret.plaintext, PlaintextState::Edited | PlaintextState::Replaced)
-            && secret.current.is_some()
-    };
-    let Some(secret) = working_copy.secrets().list()?.into_iter().find(is_edited) else {
-        return Ok(());
-    };
+pub fn ensure_no_edited_plaintext(
+    working_copy: &WorkingCopy,
+    except: &[Vec<u8>],
+) -> Result<(), Error> {
+    let mut edited = edited_secrets(working_copy)?.into_iter();
+    let Some(secret) = edited.find(|secret| !except.contains(&secret.path)) else { return Ok(()) };
     let argument = shell_quoted(&secret.path);
     let discard = if secret.plaintext == PlaintextState::Replaced {
         let file = working_copy.paths.tree.join(OsStr::from_bytes(&secret.path));
@@ -196,7 +204,7 @@ fn existing_ciphertext(
 }
 
 /// Reads a regular file. A symbolic link could make the service user publish any file that it can read.
-fn read_plaintext(working_copy: &WorkingCopy, path: &[u8]) -> Result<Vec<u8>, Error> {
+pub fn read_plaintext(working_copy: &WorkingCopy, path: &[u8]) -> Result<Vec<u8>, Error> {
     let file = working_copy.paths.tree.join(OsStr::from_bytes(path));
     if file.symlink_metadata().is_ok_and(|metadata| metadata.is_file()) {
         fs::read(&file).map_err(Error::file(&file))
@@ -238,14 +246,18 @@ fn write(
     Ok(status.is_some())
 }
 
+/// The names of the nodes of a subcluster that cannot get its secrets.
+pub fn nodes_without_key(remote: &mut Remote, subcluster: &str) -> Result<Vec<Vec<u8>>, Error> {
+    let keys: Vec<RegisteredKey> = remote.get("/node-keys")?;
+    let keyed: HashSet<String> = keys.into_iter().map(|key| key.node).collect();
+    let names = remote.nodes(Some(subcluster))?.rows.into_iter().map(|row| row.node);
+    Ok(names.filter(|node| !keyed.contains(node)).map(String::into_bytes).collect())
+}
+
 /// Prints nothing if the server does not respond, because the secret has been added either way.
 fn warn_about_nodes_without_key(session: &Session, remote: &mut Remote, subcluster: &str) {
     const LISTED: usize = 5;
-    let Ok(keys) = remote.get::<Vec<RegisteredKey>>("/node-keys") else { return };
-    let Ok(nodes) = remote.nodes(Some(subcluster)) else { return };
-    let keyed: HashSet<String> = keys.into_iter().map(|key| key.node).collect();
-    let names = nodes.rows.into_iter().map(|row| row.node).filter(|node| !keyed.contains(node));
-    let names: Vec<Vec<u8>> = names.map(String::into_bytes).collect();
+    let names = nodes_without_key(remote, subcluster).unwrap_or_default();
     if !names.is_empty() {
         session.output.warn(
             Message::new(format!(

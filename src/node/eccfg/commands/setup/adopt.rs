@@ -102,6 +102,9 @@ fn quoted(path: &Path) -> String {
 fn description(session: &Session, name: &str) -> Result<PathBuf, Error> {
     let own = session.layout.adopted_services().with_file_name(format!("{name}.conf"));
     let packaged = session.layout.packaged_services();
+    if !own.exists() {
+        super::packaged::install_missing(&session.layout)?;
+    }
     let files = [own.clone(), packaged.join(format!("{name}.conf"))];
     files.into_iter().find(|file| !name.contains('/') && file.exists()).ok_or_else(|| {
         Error::refused(

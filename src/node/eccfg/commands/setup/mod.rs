@@ -8,6 +8,7 @@ mod enrollment;
 mod found_files;
 pub mod join;
 pub mod login;
+mod packaged;
 pub mod password;
 pub mod register;
 pub mod relocate;

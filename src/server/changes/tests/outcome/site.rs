@@ -471,6 +471,7 @@ impl TestSite {
                 action,
                 release,
                 accepts: false,
+                allows_older: false,
                 stop_time: None,
                 by,
             }),
@@ -487,6 +488,7 @@ impl TestSite {
         let heads: BTreeMap<_, _> = SUBCLUSTERS.into_iter().filter_map(head).collect();
         let active = active_settings(&self.store).unwrap();
         let input = PlannerInput {
+            can_store_losses: true,
             has_safe_defaults: false,
             zones: &Default::default(),
             now: self.now,

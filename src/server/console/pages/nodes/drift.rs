@@ -20,9 +20,12 @@ const MAX_SAVED: usize = MAX_TEXT / 8;
 /// Adds a card for each kind of drift that the node reports.
 pub(super) fn add(visit: &Visit, row: &FleetRow<'_>, page: &mut Page) {
     let report = &row.received.report;
+    let may_read = visit.visitor.caller.sees_uncommitted(&visit.app, row.subcluster());
     let card = |heading: &str, summary: &String, differences: Option<String>| {
         let card = Card::new(heading).toned(Tone::Warning).with(Paragraph::of(summary));
         match differences.filter(|text| !text.is_empty()) {
+            _ if !may_read => card
+                .with(Paragraph::muted("Only those who may read the secrets see the differences.")),
             Some(text) => card.with(Preformatted { text: text.into() }),
             None => card.with(Paragraph::muted(
                 Phrase::from("To see the differences, run ")

@@ -279,6 +279,12 @@ fn of_members(visit: &Visit) -> Vec<Incident<'static>> {
         let heading = Heading { badge: "Unhealthy", name, what: &problem };
         incidents.push(simple(IncidentKind::Server, heading, hint, next));
     }
+    if let Some(what) = visit.app.backup_warning() {
+        let hint =
+            run("For the cause, run ", "journalctl -u ecconfigd-backup") + " on that server.";
+        let heading = Heading { badge: "Backup", name: log.members().own_name(), what };
+        incidents.push(simple(IncidentKind::Server, heading, hint, None));
+    }
     for alert in log.alerts() {
         let hint = run("For details, run ", "journalctl -u ecconfigd") + " on that server.";
         let heading = Heading { badge: "Data", name: log.members().own_name(), what: &alert };

@@ -130,6 +130,7 @@ pub(crate) fn submit(visit: &Visit) -> Result<Response<Body>, Error> {
         commit("own").zip(commit("global")).map(|(own, global)| ReleaseId { own, global });
     let stop_time = parameters.get("stop_time").parse().ok();
     let request = RolloutRequest {
+        allow_older: false,
         command,
         release,
         stop_time,

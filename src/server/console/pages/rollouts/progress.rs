@@ -4,6 +4,7 @@ use ecconfigd_api::{
     FailedNode, NodeSample, NodeState, RolloutOutcome, RolloutPhase, RolloutRecord, RolloutStatus,
     RolloutStop, WaitReason, WaveState, WaveStatus,
 };
+use ecconfigd_base::print::sentence;
 use ecconfigd_base::time::duration;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_validation::counted;
@@ -143,6 +144,7 @@ fn stop_heading(stop: &RolloutStop) -> String {
             "Stopped because the gates failed".to_owned()
         }
         (_, Some(_)) => "Stopped because the gates did not pass".to_owned(),
+        _ if stop.has_nodes_ahead => "Stopped because nodes are ahead of the servers".to_owned(),
         _ => format!("Stopped because {} failed", counted(stop.failed, "node")),
     };
     let wave = stop.wave.map(|wave| format!(" in wave {wave}")).unwrap_or_default();
@@ -172,6 +174,11 @@ fn stop_card(status: &RolloutStatus, stop: &RolloutStop) -> Card {
             + origin
             + " applies here too.";
         card = card.with(Paragraph::of(text));
+    }
+    if stop.has_nodes_ahead {
+        for hint in RolloutStop::hints_for_nodes_ahead(&stop.subcluster) {
+            card = card.with(Paragraph::of(sentence(&hint)));
+        }
     }
     for cause in stop.gates.iter().flat_map(|gates| gates.causes()) {
         card = card.with(Paragraph::of(cause));

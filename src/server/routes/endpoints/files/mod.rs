@@ -14,6 +14,7 @@ use ecconfigd_control::limits::LARGE_FILE;
 use ecconfigd_control::{App, Caller, Error};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_http::response::{Body, JSON, TEXT, redirect};
+use ecconfigd_policy::access::Action;
 use ecconfigd_repository::{
     self as repository, BOOT, Blob, Head, PathContent, ResolvedRevision, Snapshot, Subcluster,
     browse, is_text,
@@ -89,6 +90,10 @@ pub(crate) async fn get(
 
     let snapshot = subcluster.snapshot();
     let (branch, path) = split_branch(&snapshot, &request.file.path)?;
+    if branch == "running" {
+        let action = Action::ReadUncommitted(subcluster.name().as_str());
+        server.app.authorize(request.caller.actor(), action)?;
+    }
     if request.file.revision.is_none()
         && !request.file.has_trailing_slash
         && let Some(key) = newest_key(&snapshot, branch, path)

@@ -27,6 +27,7 @@ pub(crate) fn get(
     subcluster: &Subcluster,
     service: Service,
     headers: &HeaderMap,
+    sees_running: bool,
 ) -> Result<Response<Body>, Error> {
     subcluster.check_not_in_conflict()?;
     let body = match (service, git::version(headers)) {
@@ -34,7 +35,9 @@ pub(crate) fn get(
         // Protocol version 2 does not cover pushes, so git's own servers fall back to version 0.
         (service, version) => {
             let version = if version == Version::V1 { Version::V1 } else { Version::V0 };
-            advertise(service, version, BOOT, subcluster.snapshot().advertised())
+            // A push needs the old value of the branch, which does not let the client fetch it.
+            let sees_running = sees_running || service == Service::ReceivePack;
+            advertise(service, version, BOOT, subcluster.snapshot().advertised(sees_running))
         }
     };
     Ok(git::service_response(service, "advertisement", full(body)))

@@ -42,12 +42,13 @@ pub(crate) async fn post(call: Call<'_>, subcluster: Arc<Subcluster>) -> Handler
         Err(error) => Err(error),
     };
 
+    let sees_running = caller.sees_uncommitted(app, subcluster.name().as_str());
     let body = match (command, subcluster.check_not_in_conflict()) {
         (Ok(FetchCommand::Nothing), _) => full(""),
         (Err(error), _) => rejection(error)?,
         (_, Err(conflict)) => rejection(conflict.into())?,
         (Ok(FetchCommand::LsRefs(ls_refs)), Ok(())) => {
-            full(ls_refs.response(BOOT, subcluster.snapshot().advertised()))
+            full(ls_refs.response(BOOT, subcluster.snapshot().advertised(sees_running)))
         }
         (Ok(FetchCommand::Pack(request, end)), Ok(())) => {
             // The request may contain many IDs, and stays in memory until the response is ready.
@@ -83,13 +84,17 @@ async fn fetch(
     end: Option<BatchEnd>,
 ) -> Result<Body, Error> {
     let request = Arc::new(request);
+    let sees_running = caller.sees_uncommitted(app, subcluster.name().as_str());
     let result = loop {
         let shared = app.clone();
         let subcluster = subcluster.clone();
         let request = request.clone();
         let work = move |sender: Sender<_>| {
             let is_wanted = || !sender.is_closed();
-            let found = subcluster.fetch(&request, end, &shared.spool_dir, &is_wanted);
+            let allowed =
+                if sees_running { Ok(()) } else { subcluster.check_not_running(&request) };
+            let found = allowed
+                .and_then(|()| subcluster.fetch(&request, end, &shared.spool_dir, &is_wanted));
             // The client may have disconnected.
             let _ = sender.send(found);
         };
