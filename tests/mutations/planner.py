@@ -34,9 +34,9 @@ MUTATIONS = {
     "hold-pins-latest": Mutation(
         search("two_nodes_together"),
         "rollout/state.rs",
-        "if let Some(rollout) = self.rollout_of(node).filter(",
+        "let rollout = self.rollout_of(node).filter(",
         "if assignment.is_held { assignment.is_held = false; assignment.release = self.newest; }"
-        "if let Some(rollout) = self.rollout_of(node).filter(",
+        "let rollout = self.rollout_of(node).filter(",
     ),
     # A failure on a replaced candidate counts against the fix that has replaced it.
     "predecessor-counts": Mutation(

@@ -197,8 +197,8 @@ impl RolloutState {
 
     /// The assignment of `node`, whose name must be lowercase. The caller adds the settings.
     ///
-    /// `report` matters only during a pause and for a node that is ahead. The state does not list the nodes that have fetched the candidate, because
-    /// it would grow with their number.
+    /// `report` matters only during a pause and for a node that is ahead. The state does not list the nodes that have
+    /// fetched the candidate, because it would grow with their number.
     pub fn assignment(&self, node: &str, report: Option<&AgentReport>) -> Assignment {
         let mut assignment = Assignment { is_held: self.is_held(node), ..self.stable_assignment() };
         let rollout = self.rollout_of(node).filter(|_| !self.pause_holds(report));
