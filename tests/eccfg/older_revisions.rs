@@ -102,7 +102,16 @@ fn commit_brings_the_lost_files_and_secrets_back_and_keeps_later_commits() {
     machine.while_watching(|| {
         eventually("the node is ahead", || machine.ok("rollout").contains("ahead"));
         server.git().clone_of("default").push_file("c.conf", "# after the restore\n");
-        eventually("the node knows", || text(&machine.run("pull")).contains("lost its release"));
+        let other = Machine::named(&server, "mta2");
+        other.write("d.conf", "# unrelated\n");
+        let printed = other.fails(1, "commit --add-all --retry");
+        assert!(printed.contains("has lost changes that this working copy lacks"), "{printed}");
+        let clone = server.git().clone_of("default");
+        clone.write("d.conf", "# unrelated\n");
+        clone.commit("Retry");
+        succeeds(clone.git(&["push", "-o", "retry"]));
+        assert!(machine.ok("rollout").contains("ahead"));
+
         let printed = succeeds(machine.run("commit --retry"));
         assert!(printed.contains("Sending        a.conf"), "{printed}");
         eventually("the node has the later commit", || machine.has("c.conf"));

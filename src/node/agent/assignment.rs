@@ -117,9 +117,3 @@ pub fn changed_files(
     }
     Ok(files)
 }
-
-/// Whether the node keeps its files, because the servers have lost its release.
-pub fn is_ahead(working_copy: &WorkingCopy) -> bool {
-    let memory = AgentState::load(&working_copy.paths.state).memory;
-    memory.is_some_and(|memory| memory.assignment().is_held && !memory.assignment().lost.is_empty())
-}

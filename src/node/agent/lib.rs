@@ -42,7 +42,7 @@ mod state;
 mod update;
 mod watch;
 
-pub use assignment::{checked_out, commits_of, is_ahead};
+pub use assignment::{checked_out, commits_of};
 pub use context::{AgentHost, Context, Login};
 pub use drift::{compare_running, expire_scan, record_write};
 pub use error::Error;

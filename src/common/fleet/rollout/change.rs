@@ -44,6 +44,14 @@ pub struct ChangeOptions {
     /// The changes that this change undoes, each by the last commit of all of its parts that still existed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub reverts: Vec<Id>,
+    /// The commits that the servers have lost, and whose files this change brings back. It only counts with `retry`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub restores: Vec<Id>,
+}
+
+impl ChangeOptions {
+    /// Maximum length of [`Self::restores`].
+    pub const MAX_RESTORED: usize = 256;
 }
 
 /// A change whose commits are on `boot`.

@@ -12,7 +12,7 @@ use super::progress::{Tally, Timers};
 use super::status::status_of;
 use super::stops::{self, StopCause};
 use super::waves::{self, MAX_ADDED};
-use super::{first_node, queue};
+use super::{first_node, lost, queue};
 
 /// Maximum number of held nodes in a subcluster. Each is part of the state that every step rewrites.
 const MAX_HELD: usize = 1000;
@@ -163,7 +163,10 @@ pub(super) fn execute(
                     }
                     stops::accept(draft, subcluster);
                 }
-                RolloutAction::Retry => stops::retry(draft, subcluster),
+                RolloutAction::Retry => {
+                    lost::end_stop(named.state);
+                    stops::retry(draft, subcluster);
+                }
                 // These have commands of their own.
                 RolloutAction::Hold | RolloutAction::Unhold => {}
             }

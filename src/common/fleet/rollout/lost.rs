@@ -10,6 +10,7 @@ use ecconfigd_git::protocol::Id;
 use ecconfigd_momentum::GLOBAL;
 use serde::{Deserialize, Serialize};
 
+use super::change::ChangeOptions;
 use super::plan::bucket_of;
 use super::planner::SubclusterDraft;
 use super::state::RolloutState;
@@ -25,6 +26,9 @@ pub(super) struct LostReleases {
     pub(super) kept: Vec<ReleaseId>,
     /// A person has decided about these, so a node that reports one late does not stop the subcluster again.
     discarded: Vec<ReleaseId>,
+    /// The lost commits whose files a change has brought back, newest last.
+    #[serde(default)]
+    restored: Vec<Id>,
     /// The hashes of the keys that have added a release. Each may do so once in an epoch, so that a stolen one cannot
     /// halt a site.
     pub(super) spent_keys: BTreeSet<u64>,
@@ -97,10 +101,29 @@ impl RolloutState {
     }
 }
 
-/// Whether the servers lack a half of a kept release. `half` is the subcluster or `global`.
-pub(super) fn lacks(draft: &SubclusterDraft<'_>, half: &str) -> bool {
-    let mut kept = draft.state.lost.kept.iter();
-    kept.any(|release| draft.input.log.revision(half, release.half(half)).is_none())
+/// Whether the servers lack a half of a release, and no change has brought its files back.
+fn is_missing(draft: &SubclusterDraft<'_>, release: &ReleaseId) -> bool {
+    [draft.name, GLOBAL].into_iter().any(|name| {
+        let commit = release.half(name);
+        draft.input.log.revision(name, commit).is_none()
+            && !draft.state.lost.restored.contains(&commit)
+    })
+}
+
+/// Records which lost commits a change brings back. That ends the stop only if no node has any other, because a node that
+/// was lagging must not take the others back with it.
+pub(super) fn restore(draft: &mut SubclusterDraft<'_>, commits: &[Id]) {
+    let restored = &mut draft.state.lost.restored;
+    restored.extend(commits);
+    restored.drain(..restored.len().saturating_sub(ChangeOptions::MAX_RESTORED));
+    if !draft.state.lost.kept.iter().any(|release| is_missing(draft, release)) {
+        end_stop(draft.state);
+    }
+}
+
+/// Ends the stop for nodes that are ahead. They get the next release that rolls out.
+pub(super) fn end_stop(state: &mut RolloutState) {
+    state.stops.retain(|stop| !stop.details.has_nodes_ahead);
 }
 
 /// Records the nodes that are ahead, and stops the subcluster if one has a release that the servers lack.
@@ -117,8 +140,7 @@ pub(super) fn update(draft: &mut SubclusterDraft<'_>) {
         let Some(key) = (input.key_of)(name, &node.node) else { continue };
         for release in draft.state.newly_ahead(name, &node.agent, &key, &subclusters, &revision_of)
         {
-            must_stop |=
-                [name, GLOBAL].iter().any(|half| revision_of(half, release.half(half)).is_none());
+            must_stop |= is_missing(draft, &release);
             draft.state.lost.kept.push(release);
             draft.state.lost.spent_keys.insert(bucket_of(&key));
         }

@@ -34,11 +34,10 @@ pub(super) fn follow_commits(draft: &mut SubclusterDraft<'_>) -> bool {
     for undo in arrived.iter().filter(|change| !change.options.reverts.is_empty()) {
         apply_undo(draft, undo);
     }
-    // A fix in `global` says nothing about a stop of this subcluster's own changes.
-    let is_shared = draft.state.stops.iter().all(|stop| {
-        stops::is_shared(stop) || stop.details.has_nodes_ahead && !lost::lacks(draft, draft.name)
-    });
     let mut retries = arrived.iter().filter(|change| change.options.retry);
+    retries.clone().for_each(|change| lost::restore(draft, &change.options.restores));
+    // A fix in `global` says nothing about a stop of this subcluster's own changes.
+    let is_shared = draft.state.stops.iter().all(stops::is_shared);
     retries.any(|change| is_shared || change.part(draft.name).is_some())
 }
 

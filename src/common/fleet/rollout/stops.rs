@@ -195,7 +195,6 @@ fn release(state: &mut RolloutState, is_released: impl Fn(&PendingChange) -> boo
 /// even if nothing is stopped.
 pub(super) fn retry(draft: &mut Draft<'_>, name: &str) {
     let Some(state) = draft.states.get_mut(name) else { return };
-    state.stops.retain(|stop| !stop.details.has_nodes_ahead);
     if state.stops.is_empty() {
         state.retries += 1;
     }

@@ -37,7 +37,9 @@ pub use member_list::{
 };
 pub use negotiation::{Negotiated, ObjectLookup, ShallowUpdate, negotiate_v0, negotiate_v2};
 pub use pkt::{Pkt, PktReader};
-pub use push::{ALLOW, AT, FORCE_INVALID, NOW, PushRequest, RETRY, RefCommand, Reporting};
+pub use push::{
+    ALLOW, AT, FORCE_INVALID, NOW, PushRequest, RESTORES, RETRY, RefCommand, Reporting,
+};
 pub use report::{RefResult, report};
 pub use server_response::{PushReport, SidebandReader, read_refs};
 pub use sideband::{Band, Sideband};

@@ -18,6 +18,8 @@ pub const AT: &str = "at";
 pub const NOW: &str = "now";
 /// The push option that ends a stop when the change is committed, like `eccfg rollout retry`.
 pub const RETRY: &str = "retry";
+/// The push option with which `eccfg commit --retry` names the lost commits whose files it brings back, separated by commas.
+pub const RESTORES: &str = "restores";
 
 /// A push request, without its pack.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -37,6 +37,8 @@ pub struct Submitter<'a> {
     pub messages: ServerMessages,
     /// Whether commits become proposals even if the server requires no approval.
     pub proposes: bool,
+    /// The push option that names the lost commits whose files the change brings back.
+    pub restores: Option<String>,
     /// The push option for the risks that the user has agreed to.
     acknowledgment: Option<String>,
     lock: Option<WorkingCopyLock>,
@@ -82,6 +84,7 @@ impl<'a> Submitter<'a> {
             remote,
             messages: ServerMessages::default(),
             proposes: false,
+            restores: None,
             acknowledgment: None,
             lock: lock.into(),
         }

@@ -207,7 +207,7 @@ impl Submitter<'_> {
         let at =
             self.submission.scheduled_at.map(|at| format!("{AT}={}", format_utc("%FT%TZ", at)));
         let given = self.options.deploy.push_options().into_iter();
-        given.chain(at).chain(self.acknowledgment.clone()).collect()
+        given.chain(at).chain(self.restores.clone()).chain(self.acknowledgment.clone()).collect()
     }
 }
 

@@ -229,6 +229,7 @@ pub fn option_list(options: &ChangeOptions) -> Vec<String> {
         reverts,
         is_now_by_default: _,
         expects_worse_mail: _,
+        restores: _,
     } = options;
     let mut list = Vec::new();
     if *now {

@@ -3,7 +3,7 @@
 use ecconfigd_base::message::Message;
 use ecconfigd_base::time::parse_exact;
 use ecconfigd_changes::proposals::option_list;
-use ecconfigd_git::protocol::{ALLOW, AT, FORCE_INVALID, NOW, RETRY, RefCommand};
+use ecconfigd_git::protocol::{ALLOW, AT, FORCE_INVALID, Id, NOW, RESTORES, RETRY, RefCommand};
 use ecconfigd_momentum::config::Code;
 use ecconfigd_policy::approval::PROPOSALS;
 use ecconfigd_state::ChangeOptions;
@@ -42,6 +42,10 @@ impl PushOptions {
                 }
                 (FORCE_INVALID, text) => read.force_invalid = Some(force_reason(text)?),
                 (ALLOW, text) => read.recorded.allowed_risks.extend(risk_codes(text)?),
+                (RESTORES, text) => {
+                    let commits = text.split(',').filter_map(|hex| Id::from_hex(hex.as_bytes()));
+                    read.recorded.restores = commits.take(ChangeOptions::MAX_RESTORED).collect();
+                }
                 (AT, text) => read.at = Some(time(text)?),
                 (name, _) => read.unknown.push(unknown(name)),
             }

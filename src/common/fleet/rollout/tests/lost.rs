@@ -42,6 +42,13 @@ fn restored(release: ReleaseId) -> Site {
     site
 }
 
+/// Commits to `name` with a retry that brings back these lost commits.
+fn bring_back(site: &mut Site, name: &str, file: &'static str, numbers: &[u8]) {
+    site.push(name, file, "retry");
+    site.newest_options().restores = numbers.iter().map(|number| unknown(*number)).collect();
+    site.step();
+}
+
 fn allow_older(site: &mut Site) {
     let release = site.status("west").target(RolloutAction::Retry).unwrap().id();
     let command = PlannerCommand::Control {
@@ -82,7 +89,8 @@ fn nodes_keep_a_lost_release_until_a_person_discards_it() {
 #[test]
 fn node_does_not_go_back_while_the_commit_that_brings_its_files_back_rolls_out() {
     let mut site = restored(lost_own(1));
-    site.run("commit a retry, = running updates 211");
+    bring_back(&mut site, "west", "a", &[1]);
+    site.run("= running updates 211");
     assert_eq!(holds(&site), "lh-");
     site.run("abort, = stopped 111");
     assert_eq!(holds(&site), "hh-");
@@ -91,13 +99,33 @@ fn node_does_not_go_back_while_the_commit_that_brings_its_files_back_rolls_out()
 }
 
 #[test]
-fn retry_in_global_decides_only_about_a_lost_revision_of_global() {
-    let lost_global = ReleaseId { own: commit_id("west", 1), global: unknown(1) };
-    for (release, is_stopped) in [(lost_own(1), true), (lost_global, false)] {
-        let mut site = restored(release);
-        site.commit("global", "a", "retry");
+fn commit_ends_the_stop_only_once_every_node_has_its_files_back() {
+    let mut site = restored(lost_own(1));
+    report_ahead(&mut site, 2, lost_own(2));
+    site.run("commit a retry, = stopped 111");
+    bring_back(&mut site, "west", "b", &[1]);
+    site.run("= stopped 111");
+    assert_eq!(holds(&site), "hhh");
+    bring_back(&mut site, "west", "c", &[2]);
+    site.run("= running updates 411");
+}
+
+#[test]
+fn node_that_reports_late_stops_the_rollout_unless_its_files_are_back() {
+    for (late, is_stopped) in [(1, false), (3, true)] {
+        let mut site = restored(lost_own(2));
+        bring_back(&mut site, "west", "a", &[1, 2]);
+        report_ahead(&mut site, 2, lost_own(late));
         assert_eq!(site.status("west").stop.is_some(), is_stopped);
+        assert!(holds(&site).ends_with('h'));
     }
+}
+
+#[test]
+fn commit_to_global_brings_its_lost_revision_back_for_every_subcluster() {
+    let mut site = restored(ReleaseId { own: commit_id("west", 1), global: unknown(1) });
+    bring_back(&mut site, "global", "a", &[1]);
+    assert_eq!(site.status("west").stop, None);
 }
 
 #[test]

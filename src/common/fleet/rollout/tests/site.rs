@@ -236,6 +236,10 @@ impl Site {
         self.history.changes.push((change, file));
     }
 
+    pub(super) fn newest_options(&mut self) -> &mut ChangeOptions {
+        &mut self.history.changes.last_mut().unwrap().0.options
+    }
+
     pub(in crate::rollout) fn commit(&mut self, name: &str, file: &'static str, options: &str) {
         self.push(name, file, options);
         self.step();

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use ecconfigd_agent::{
-    TreeCheck, UpdateMode, expire_scan, is_ahead, is_node_working_copy, is_reload_enabled,
+    TreeCheck, UpdateMode, expire_scan, is_node_working_copy, is_reload_enabled,
     pull_through_rollout, reload_command, report_status, secrets,
 };
 use ecconfigd_base::message::{Message, ToMessage};
@@ -44,7 +44,7 @@ pub fn run(
     let (lock, working_copy) = session.lock_working_copy()?;
     working_copy.ensure_no_conflicts()?;
     let changes = prepare_changes(session, options, &working_copy, &lock)?;
-    let is_restoring = options.submit.deploy.retry && is_ahead(&working_copy);
+    let is_restoring = options.submit.deploy.retry && lost::is_awaited(session, &working_copy)?;
     if changes.is_empty() && options.after.is_none() && !is_restoring {
         session.output.info("Nothing to commit");
         drop(lock);
@@ -156,7 +156,7 @@ fn prepare_changes(
     ensure_no_edited_plaintext(working_copy, &renewed)?;
     let mut options = options.clone();
     for file in &mut options.files {
-        if renewed.contains(&resolve(working_copy, file)?) {
+        if working_copy.secrets().is_plaintext(&resolve(working_copy, file)?)? {
             file.as_mut_os_string().push(secret_path::SUFFIX);
         }
     }

@@ -2,14 +2,50 @@
 
 use ecconfigd_api::output::ChangeFlag;
 use ecconfigd_base::secret_path;
-use ecconfigd_worktree::{FileEdits, FileVersion, WorkingCopy, with_edits};
+use ecconfigd_git::protocol::RESTORES;
+use ecconfigd_worktree::{FileEdits, FileVersion, GLOBAL, WorkingCopy, with_edits};
 
 use super::commit::{LocalEdits, edits_of};
 use crate::Error;
+use crate::commands::rollout::request_status;
 use crate::commands::secret::{current_recipient, encrypt};
 use crate::commit::Submitter;
+use crate::login::LoginAs;
+use crate::session::Session;
+
+/// How many lost commits of each repository are named. A node that has an older one needs a decision of its own.
+const MAX_NAMED: usize = 128;
+
+/// Whether rollouts have stopped for nodes that are ahead.
+///
+/// # Errors
+/// [`Error::Refused`] if one of them has changes that this working copy lacks.
+pub(super) fn is_awaited(session: &Session, working_copy: &WorkingCopy) -> Result<bool, Error> {
+    let own = working_copy.own_checkout();
+    let mut remote = session.connect(working_copy, own, LoginAs::Caller)?;
+    let stop = request_status(&mut remote, &own.subcluster)?.stop;
+    let Some(stop) = stop.filter(|stop| stop.has_nodes_ahead) else { return Ok(false) };
+    let mut rows = remote.nodes(Some(&stop.subcluster))?.rows;
+    rows.retain(|row| stop.nodes.iter().any(|ahead| ahead.node == row.node));
+    for checkout in &working_copy.checkouts {
+        let head = working_copy.head(checkout)?;
+        for row in &rows {
+            let half = if checkout.subcluster == GLOBAL { &row.global } else { &row.own };
+            if let Some(commit) = half.commit.filter(|_| half.revision.is_none())
+                && checkout.repository.merge_base(head, commit.into()).ok() != Some(commit.into())
+            {
+                return Err(Error::refused(
+                    format!("node {} has lost changes that this working copy lacks", row.node),
+                    ["to bring them back, run `eccfg commit --retry` on that node"],
+                ));
+            }
+        }
+    }
+    Ok(true)
+}
 
 /// For each checkout, how its files with the `local` edits differ from the last revision that the servers have too.
+/// Has the `submitter` name the lost commits.
 pub(super) fn edits<'a>(
     submitter: &mut Submitter<'_>,
     working_copy: &'a WorkingCopy,
@@ -17,9 +53,14 @@ pub(super) fn edits<'a>(
 ) -> Result<Vec<LocalEdits<'a>>, Error> {
     let checkouts = Vec::from_iter(&working_copy.checkouts);
     let mut all = Vec::new();
+    let mut commits = Vec::new();
     for (newest, checkout) in submitter.fetch_heads(&checkouts)?.into_iter().zip(checkouts) {
         let head = working_copy.head(checkout)?;
         let common = newest.and_then(|newest| checkout.repository.merge_base(newest, head).ok());
+        let mut lost = checkout.repository.revwalk()?;
+        lost.push(head)?;
+        common.iter().try_for_each(|common| lost.hide(*common))?;
+        commits.extend(lost.flatten().take(MAX_NAMED).map(|commit| commit.to_string()));
         let base = checkout.files(common.or(newest))?;
         let mut files = checkout.files(Some(head))?;
         if let Some(local) = edits_of(local, checkout) {
@@ -50,5 +91,6 @@ pub(super) fn edits<'a>(
             all.push(LocalEdits { checkout, base, edits });
         }
     }
+    submitter.restores = Some(format!("{RESTORES}={}", commits.join(",")));
     Ok(all)
 }

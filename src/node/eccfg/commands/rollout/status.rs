@@ -223,7 +223,8 @@ fn stable_release(status: &RolloutStatus) -> Option<String> {
         return None;
     }
     let stable = status.stable?;
-    let effect = match status.stop {
+    let effect = match &status.stop {
+        Some(stop) if stop.has_nodes_ahead => "",
         Some(_) if status.subcluster == GLOBAL => {
             "; updated nodes revert to it where the change is not stable"
         }
