@@ -39,9 +39,42 @@ fn commit_and_put_store_new_and_renewed_keys_as_secrets() {
     let source = machine.root.join("source");
     for (path, line) in [(KEY_PATH, "Key3"), ("default/tls.pem", "Key4")] {
         fs::write(&source, key(line)).unwrap();
-        succeeds(machine.run(&format!("put {} {path}", source.display())));
+        let before = server.revision("default");
+        for _ in 0..2 {
+            succeeds(machine.run(&format!("put {} {path}", source.display())));
+        }
+        assert_eq!(server.revision("default"), before + 1);
         succeeds(machine.run("pull"));
         assert_eq!(machine.read(path), key(line));
+    }
+    assert!(!history(&server).contains("PRIVATE KEY"));
+}
+
+#[test]
+fn renewed_keys_stay_with_their_certificate_until_they_are_committed() {
+    let server = Server::start();
+    let machine = Machine::of(&server);
+    let renew = |version: &str| {
+        machine.write("default/rsa.key", key(&format!("Rsa{version}")));
+        machine.write("default/ec.key", key(&format!("Ecc{version}")));
+        machine.write("default/note.txt", version);
+    };
+    renew("1");
+    succeeds(machine.run("commit --add-all -m First"));
+    for (version, is_pulled) in [("2", true), ("3", false)] {
+        renew(version);
+        if is_pulled {
+            server.git().clone_of("default").push_file("default/other.txt", "other\n");
+            succeeds(machine.run("pull --auto"));
+            assert!(machine.has("default/other.txt"));
+            assert!(machine.ok("status").contains("default/rsa.key"));
+        }
+        succeeds(machine.run("commit -m Renewal default/rsa.key default/ec.key default/note.txt"));
+        for (path, line) in [("default/rsa.key", "Rsa"), ("default/ec.key", "Ecc")] {
+            let expected = key(&format!("{line}{version}"));
+            assert_eq!(machine.read(path), expected);
+            assert_eq!(machine.ok(&format!("secret show {path}")), expected);
+        }
     }
     assert!(!history(&server).contains("PRIVATE KEY"));
 }

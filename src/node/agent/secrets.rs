@@ -4,11 +4,12 @@
 //! the update is blocked, like one that conflicts with local edits. That stops a rollout in which the node counts.
 
 use ecconfigd_api::ErrorCode;
-use ecconfigd_base::message::{Message, ToMessage};
-use ecconfigd_base::print::printable_truncated_list;
+use ecconfigd_base::message::{Message, ToMessage, log_warning};
+use ecconfigd_base::print::{printable, printable_truncated_list};
 use ecconfigd_base::secret_path;
 use ecconfigd_client as client;
 use ecconfigd_client::Remote;
+use ecconfigd_secrets::Recipient;
 use ecconfigd_worktree::{Checkout, SecretCache, UncachedSecret, WorkingCopy, WorkingCopyLock};
 use git2::Oid;
 
@@ -18,6 +19,28 @@ use crate::{Context, Error};
 
 /// Maximum number of secrets that an error lists.
 const MAX_LISTED: usize = 3;
+
+/// Turns each new key in the place of a plaintext into an uncommitted change of its secret. Its certificate is such a
+/// change too, and the mail server would otherwise load that with the old key.
+pub(crate) fn keep_renewed_keys(
+    remote: &mut Remote,
+    lock: &WorkingCopyLock,
+    working_copy: &WorkingCopy,
+) -> Result<(), Error> {
+    for (path, content) in working_copy.secrets().renewed_keys()? {
+        let keys = remote.secret_keys(&working_copy.locate(&path).0.subcluster)?;
+        let recipient = keys.first().and_then(|key| key.recipient.parse::<Recipient>().ok());
+        if let Some(Ok(ciphertext)) = recipient.map(|recipient| recipient.encrypt(&content)) {
+            working_copy.editor(lock).write_encrypted(
+                &path,
+                ciphertext.as_bytes(),
+                Some(&content),
+            )?;
+            log_warning(format!("{} has a new key, which is not committed yet", printable(&path)));
+        }
+    }
+    Ok(())
+}
 
 /// The secrets of one commit that are not cached.
 pub struct NeededSecrets<'a> {

@@ -5,7 +5,7 @@ use git2::Oid;
 
 use super::Run;
 use crate::assignment::commits_of;
-use crate::secrets::{fetch, needed_for, needed_now};
+use crate::secrets::{fetch, keep_renewed_keys, needed_for, needed_now};
 use crate::{AgentEvent, Error, redaction};
 
 /// Caches the plaintexts for these commits.
@@ -32,6 +32,7 @@ pub(super) fn repair(run: &mut Run<'_>) -> Result<(), Error> {
     if !run.working_copy.secrets().need_repair()? {
         return fetched;
     }
+    keep_renewed_keys(remote, run.lock, run.working_copy)?;
     let repaired = run.working_copy.editor(run.lock).sync_secrets()?;
     if !repaired.is_empty() {
         context.emit(AgentEvent::PlaintextsRepaired(&repaired));

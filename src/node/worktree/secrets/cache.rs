@@ -101,16 +101,21 @@ impl SecretCache {
 
     /// Like [`Self::save`], unless the file has the content of a cached plaintext.
     pub(crate) fn save_if_edited(&self, file: &Path, tree_path: &[u8]) -> Result<(), Error> {
-        if let Ok(Some(content)) = content_of(file) {
-            for cached in self.files()? {
-                let has_size =
-                    cached.metadata().is_ok_and(|metadata| metadata.len() == content.len() as u64);
-                if has_size && read(&cached)?.as_ref() == Some(&content) {
-                    return Ok(());
-                }
+        match content_of(file) {
+            Ok(Some(content)) if self.has_plaintext(&content)? => Ok(()),
+            _ => self.save(file, tree_path),
+        }
+    }
+
+    pub(super) fn has_plaintext(&self, content: &[u8]) -> Result<bool, Error> {
+        for cached in self.files()? {
+            let has_size =
+                cached.metadata().is_ok_and(|metadata| metadata.len() == content.len() as u64);
+            if has_size && read(&cached)?.as_deref() == Some(content) {
+                return Ok(true);
             }
         }
-        self.save(file, tree_path)
+        Ok(false)
     }
 
     /// Copies a file that is about to be replaced or removed. A backup in the tree could be committed.
@@ -179,7 +184,7 @@ fn read(file: &Path) -> Result<Option<Vec<u8>>, Error> {
 }
 
 /// A file's content, or a link's target.
-fn content_of(file: &Path) -> Result<Option<Vec<u8>>, Error> {
+pub(super) fn content_of(file: &Path) -> Result<Option<Vec<u8>>, Error> {
     let mode = disk::metadata(file)?.and_then(|metadata| disk::git_mode(&metadata));
     mode.map(|mode| disk::content(file, mode)).transpose()
 }

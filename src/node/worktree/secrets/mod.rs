@@ -18,6 +18,7 @@ use std::path::Path;
 
 use ecconfigd_base::secret_path;
 use ecconfigd_momentum::checkout_obstacle;
+use ecconfigd_momentum::masking::contains_private_key;
 use git2::{Index, Oid};
 
 use self::cache::SecretCache;
@@ -156,6 +157,31 @@ impl TreeSecrets<'_> {
             (!is_known).then(|| UncachedSecret { path: path.to_vec(), blob })
         });
         Ok(uncached.collect())
+    }
+
+    /// The secrets whose plaintext somebody has edited or replaced.
+    pub fn edited(&self) -> Result<Vec<LocalSecret>, Error> {
+        let mut secrets = if self.exist()? { self.list()? } else { Vec::new() };
+        secrets.retain(|secret| {
+            matches!(secret.plaintext, PlaintextState::Edited | PlaintextState::Replaced)
+                && secret.current.is_some()
+        });
+        Ok(secrets)
+    }
+
+    /// The new private keys that somebody has put in the place of plaintexts, by tree path.
+    pub fn renewed_keys(&self) -> Result<BTreeMap<Vec<u8>, Vec<u8>>, Error> {
+        let mut keys = BTreeMap::new();
+        for secret in self.edited()? {
+            if let Ok(Some(content)) =
+                cache::content_of(&disk::join(&self.working_copy.paths.tree, &secret.path))
+                && contains_private_key(&content)
+                && !self.cache().has_plaintext(&content)?
+            {
+                keys.insert(secret.path, content);
+            }
+        }
+        Ok(keys)
     }
 
     /// Whether this path is reserved for the plaintext of a secret.

@@ -10,9 +10,7 @@ use ecconfigd_validation::has_new_private_key;
 use ecconfigd_worktree::{Checkout, LocalChange, TreeFiles, WorkingCopy, WorkingCopyLock};
 
 use crate::Error;
-use crate::commands::secret::{
-    current_recipient, edited_secrets, encrypt, nodes_without_key, read_plaintext,
-};
+use crate::commands::secret::{current_recipient, encrypt, nodes_without_key};
 use crate::login::LoginAs;
 use crate::session::Session;
 use crate::validate::Comparison;
@@ -72,16 +70,9 @@ pub(super) struct KeyEncrypter<'a> {
 impl KeyEncrypter<'_> {
     /// Encrypts each key that has replaced the plaintext of a secret. Returns their tree paths.
     pub fn renew(&self) -> Result<Vec<Vec<u8>>, Error> {
-        let mut renewed = Vec::new();
-        for secret in edited_secrets(self.working_copy)? {
-            if let Ok(content) = read_plaintext(self.working_copy, &secret.path)
-                && contains_private_key(&content)
-            {
-                self.store(&secret.path, &content)?;
-                renewed.push(secret.path);
-            }
-        }
-        Ok(renewed)
+        let keys = self.working_copy.secrets().renewed_keys()?;
+        keys.iter().try_for_each(|(path, content)| self.store(path, content))?;
+        Ok(keys.into_keys().collect())
     }
 
     /// Encrypts the new keys among `changes`. Returns the changes that commit the same files afterward.

@@ -18,6 +18,7 @@ use super::private_keys::{encrypt_key, must_be_secret};
 use crate::Error;
 use crate::cli::args::PutOptions;
 use crate::cli::paths::resolve;
+use crate::commands::secret::fetch;
 use crate::commit::draft::ChangeRecipe;
 use crate::commit::submission::CommitSubmission;
 use crate::commit::{PushOutcome, Submitter, finish, print_commit};
@@ -75,10 +76,17 @@ fn put_file(
     let encrypt = || encrypt_key(session, &mut remote, checkout, (&tree_path, content));
     let ciphertext = is_key.then(encrypt).transpose()?;
     let mut submitter = Submitter::new(session, &options.submit, remote, lock, submission);
+    // Each encryption differs, so a job that repeats the command would otherwise commit every time.
+    let newest = if is_key { submitter.fetch_heads(&[checkout])?[0] } else { None };
+    let stored =
+        newest.and_then(|newest| fetch(session, &working_copy, checkout, newest, path).ok());
     let edit = |checkout: &Checkout, files: &TreeFiles| {
         let Some(ciphertext) = &ciphertext else {
             return with_file(checkout, files, path, content);
         };
+        if stored.as_deref() == Some(content) {
+            return Ok(files.clone());
+        }
         let mut files = with_file(checkout, files, &secret, ciphertext.as_bytes())?;
         files.remove(path);
         Ok(files)

@@ -51,19 +51,6 @@ fn not_a_secret(path: &[u8]) -> Error {
     )
 }
 
-/// The secrets whose plaintext somebody has edited or replaced.
-pub fn edited_secrets(working_copy: &WorkingCopy) -> Result<Vec<LocalSecret>, Error> {
-    if !working_copy.secrets().exist()? {
-        return Ok(Vec::new());
-    }
-    let mut secrets = working_copy.secrets().list()?;
-    secrets.retain(|secret| {
-        matches!(secret.plaintext, PlaintextState::Edited | PlaintextState::Replaced)
-            && secret.current.is_some()
-    });
-    Ok(secrets)
-}
-
 /// Checks that no plaintext was edited directly. Such an edit is not a local change, so a commit would deploy the other
 /// changes without it, and then undo it.
 ///
@@ -73,7 +60,7 @@ pub fn ensure_no_edited_plaintext(
     working_copy: &WorkingCopy,
     except: &[Vec<u8>],
 ) -> Result<(), Error> {
-    let mut edited = edited_secrets(working_copy)?.into_iter();
+    let mut edited = working_copy.secrets().edited()?.into_iter();
     let Some(secret) = edited.find(|secret| !except.contains(&secret.path)) else { return Ok(()) };
     let argument = shell_quoted(&secret.path);
     let discard = if secret.plaintext == PlaintextState::Replaced {
@@ -204,7 +191,7 @@ fn existing_ciphertext(
 }
 
 /// Reads a regular file. A symbolic link could make the service user publish any file that it can read.
-pub fn read_plaintext(working_copy: &WorkingCopy, path: &[u8]) -> Result<Vec<u8>, Error> {
+fn read_plaintext(working_copy: &WorkingCopy, path: &[u8]) -> Result<Vec<u8>, Error> {
     let file = working_copy.paths.tree.join(OsStr::from_bytes(path));
     if file.symlink_metadata().is_ok_and(|metadata| metadata.is_file()) {
         fs::read(&file).map_err(Error::file(&file))
@@ -370,7 +357,7 @@ fn fetch_from(
     Ok(found)
 }
 
-fn fetch(
+pub fn fetch(
     session: &Session,
     working_copy: &WorkingCopy,
     checkout: &Checkout,

@@ -3,9 +3,7 @@
 mod files;
 mod keys;
 
-pub(super) use self::files::{
-    edited_secrets, encrypt, ensure_no_edited_plaintext, nodes_without_key, read_plaintext,
-};
+pub(super) use self::files::{encrypt, ensure_no_edited_plaintext, fetch, nodes_without_key};
 pub(super) use self::keys::current_recipient;
 use crate::Error;
 use crate::cli::args::SecretCommand;
