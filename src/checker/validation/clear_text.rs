@@ -39,10 +39,13 @@ pub fn new_clear_text(
     new: &[u8],
     policy: &ValidationSettings,
 ) -> Option<FileDiagnostic> {
-    if private_key_ranges(new).is_empty() && password_ranges(new).is_empty() {
+    let is_credential = has_name_of_credentials(path) && !new.is_empty();
+    if !is_credential && private_key_ranges(new).is_empty() && password_ranges(new).is_empty() {
         return None;
     }
-    let old = old().unwrap_or_default();
+    let old = old();
+    let is_new_credential = is_credential && old.is_none();
+    let old = old.unwrap_or_default();
     let [old, new] = [&old, new].map(|content| decode(content).0);
     let argument = shell_quoted(path.as_bytes());
     let key = new_key(&old, &new, policy).map(|key| {
@@ -52,12 +55,24 @@ pub fn new_clear_text(
     let is_checked = !policy.ignores(path)
         && policy.warnings != ValidationAction::Off
         && path.split_once('/') != Some((GLOBAL, SETTINGS_NAME));
+    let by_name = || {
+        // A message that names the file is shown without an excerpt, which could not be masked.
+        let message = format!("{path} may have passwords or a key, which every account can read");
+        let help = format!("to store the file encrypted, run `eccfg secret add {argument}`");
+        Diagnostic::warning(Span::default(), Code::Password, message).with_help(help)
+    };
     let password = || {
-        Some(new_password(&old, &new).filter(|_| is_checked)?.with_help(format!(
-            "run `eccfg secret add {argument}`, or do that with a new file for this stanza, and include it"
-        )))
+        let found = is_new_credential.then(by_name).or_else(|| new_password(&old, &new));
+        found.filter(|_| is_checked)
     };
     Some(FileDiagnostic { file: path.to_owned(), diagnostic: key.or_else(password)? })
+}
+
+/// The content of a table of passwords, a key in DER or a bare seed does not show what it is.
+fn has_name_of_credentials(path: &str) -> bool {
+    let name = path.rsplit(['/', '.']).next().unwrap_or(path).to_lowercase();
+    let endings = ["passwd", "password", "passwords", "netrc", "key", "private", "p12", "pfx"];
+    endings.iter().any(|ending| name.ends_with(ending))
 }
 
 fn new_key(old: &str, new: &str, policy: &ValidationSettings) -> Option<Diagnostic> {
@@ -87,7 +102,9 @@ fn new_password(old: &str, new: &str) -> Option<Diagnostic> {
     let mut passwords = new_ranges(password_ranges, old.as_bytes(), new.as_bytes());
     let Range { start, end } = passwords.find(|range| !is_acknowledged(range))?;
     let message = "password in clear text, which every account can read";
-    Some(Diagnostic::warning(Span { start, end }, Code::Password, message))
+    // The servers cannot validate a secret, so the main file should not become one.
+    let help = "put it in a file of its own, and run `eccfg secret add FILE`";
+    Some(Diagnostic::warning(Span { start, end }, Code::Password, message).with_help(help))
 }
 
 #[cfg(test)]
@@ -116,6 +133,23 @@ mod tests {
         assert_eq!(report("private_keys = refuse", &old, &format!("# Comment\n{old}")), "");
         assert_eq!(report("private_keys = off", "", &new), "");
         assert!(report("ignore = ( \"dkim/*\" )", "", &new).starts_with("error"));
+    }
+
+    #[test]
+    fn new_file_with_the_name_of_credentials_is_a_risk_and_is_not_quoted() {
+        let settings = Settings::default();
+        let content = b"smtp.example.net relay:plum-Kettle\n";
+        let report = |path: &str, old: Option<&[u8]>| {
+            let policy = settings.validation.of("west");
+            let found = new_clear_text(path, || old.map(Vec::from), content, policy);
+            human(&Report::from(Vec::from_iter(found)), &|_| Some(content.into()))
+        };
+        for path in ["postfix/sasl_passwd", "tls.p12", "dkim/s1.private", ".netrc", "a/TLS.KEY"] {
+            let text = report(path, None);
+            assert!(text.starts_with("warning[password]") && !text.contains("plum"), "{text}");
+        }
+        assert_eq!(report("postfix/sasl_passwd", Some(b"# committed\n")), "");
+        assert_eq!(report("tls.key.age", None) + &report("keys/list", None), "");
     }
 
     #[test]

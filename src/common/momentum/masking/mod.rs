@@ -18,8 +18,10 @@ mod tests;
 use std::borrow::Cow;
 use std::collections::HashSet;
 use std::ops::Range;
+use std::sync::LazyLock;
 
 pub use keys::private_key_ranges;
+use regex_automata::meta::Regex;
 
 /// Replaces a password, or one line of a key.
 pub const MASK: &str = "********";
@@ -37,7 +39,22 @@ pub fn contains_private_key(content: &[u8]) -> bool {
 
 /// The byte ranges of the passwords and API tokens, in no particular order.
 pub fn password_ranges(content: &[u8]) -> Vec<Range<usize>> {
-    passwords::ranges(content).into_iter().chain(api_token_ranges(content)).collect()
+    static MARKED: LazyLock<Regex> = LazyLock::new(|| {
+        let value = r#"([^\x00- =(){}\[\]"';`$%*,]+)"#;
+        let patterns = [
+            // Our API tokens, and any other in a header.
+            format!("{API_TOKEN_PREFIX}([0-9a-fA-F]{{{MIN_TOKEN_DIGITS},}})"),
+            format!("Bearer ([0-9A-Za-z._~+/-]{{{MIN_TOKEN_DIGITS},}})"),
+            // Postfix's credentials for a relay, in main.cf and in a table.
+            format!(r"password_maps *= *static:[!-9;-~]+:{value}"),
+            format!(r"(?mR)^\[[!-~]+\](?::[0-9a-z]+)?[ \t]+[!-9;<>-~]+:{value}[ \t]*$"),
+            // Dovecot's users.
+            format!(r":\{{(?:PLAIN|CLEARTEXT)\}}{value}"),
+        ];
+        Regex::new_many(&patterns).expect("the patterns are valid")
+    });
+    let marked = MARKED.captures_iter(content).filter_map(|found| found.get_group(1));
+    passwords::ranges(content).into_iter().chain(marked.map(|span| span.range())).collect()
 }
 
 /// The byte ranges to mask, in ascending order. None of them overlaps another, or splits a character or spans lines.
@@ -53,17 +70,6 @@ pub fn masked_ranges(content: &[u8]) -> Vec<Range<usize>> {
         overlaps
     });
     ranges
-}
-
-/// Finds the digits of API tokens. Part of a token counts too, but a short word that only begins like one does not.
-fn api_token_ranges(content: &[u8]) -> impl Iterator<Item = Range<usize>> {
-    let prefix = API_TOKEN_PREFIX.as_bytes();
-    let found =
-        content.windows(prefix.len()).enumerate().filter(move |(_, window)| *window == prefix);
-    let digits = |start| start..start + leading(&content[start..], |byte| byte.is_ascii_hexdigit());
-    found
-        .map(move |(at, _)| digits(at + prefix.len()))
-        .filter(|range| range.len() >= MIN_TOKEN_DIGITS)
 }
 
 /// Replaces each private key and password with [`MASK`]. Pass whole files: a part of a key is not recognized.
