@@ -90,7 +90,8 @@ fn backup_of_format_14_is_converted_and_its_node_goes_on() {
     Report::of("mta2").send(&server);
     let nodes = node.ok("nodes default");
     assert!(nodes.contains("mta2: held by admin: New disk"), "{nodes}");
-    node.ok("subcluster undelete east");
+    let refusal = node.fails(1, "subcluster undelete east");
+    assert!(refusal.contains("deleted subcluster east: it is protected by approval"), "{refusal}");
 
     node.ok("rollout retry");
     succeeds(node.run("pull --auto"));

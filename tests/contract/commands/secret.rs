@@ -218,7 +218,8 @@ fn adding_warns_about_clear_text_history_and_nodes_without_a_key() {
     let other = Machine::named(&server, "mta2");
     other.ok("pull");
     desk.ok("nodes revoke mta2");
-    desk.commit_file(KEY, "password\n");
+    desk.write(KEY, "password\n");
+    succeeds(desk.run("commit --add-all --yes -m Clear"));
     let warnings = desk.warns(&format!("secret add {KEY}"));
     assert!(warnings.contains(&format!("still contain {KEY} in clear text")), "{warnings}");
     assert!(warnings.contains("has secrets: mta2\n"), "{warnings}");

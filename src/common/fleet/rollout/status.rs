@@ -151,7 +151,8 @@ pub(super) fn status_of(
     // On the leader, `add_leader_details` replaces this with the actual reason.
     let mut waiting = Some(WaitReason::Leader);
     let mut release = newest;
-    if let Some(rollout) = &state.rollout {
+    // A node can turn out to be ahead during a rollout, which then cannot reach it until a person decides.
+    if let Some(rollout) = state.rollout.as_ref().filter(|_| !state.awaits_decision()) {
         release = rollout.candidate;
         status.queued = (state.has_queued || state.newest != newest).then_some(newest);
         status.is_direct = rollout.is_direct;

@@ -167,8 +167,8 @@ proptest::proptest! {
 fn api_token_is_masked_wherever_it_appears() {
     let token = format!("ecct_{}", "0a".repeat(20));
     assert_eq!(
-        mask(&format!("curl -H 'Bearer {token}' # ecct_abc")),
-        "curl -H 'Bearer ecct_********' # ecct_abc"
+        mask(&format!("curl -u 'ci:{token}' # ecct_abc")),
+        "curl -u 'ci:ecct_********' # ecct_abc"
     );
     assert!(!mask(&format!("token = \"{token}\"")).contains("0a"));
 }
