@@ -94,8 +94,11 @@ fn backup_of_format_14_is_converted_and_its_node_goes_on() {
     assert!(refusal.contains("deleted subcluster east: it is protected by approval"), "{refusal}");
 
     node.ok("rollout retry");
-    succeeds(node.run("pull --auto"));
-    assert!(node.read("default/ecelerity.conf").ends_with("Max_Retries = 13\n"));
+    // The first wave starts once its node has reported.
+    eventually("the node has the retried change", || {
+        succeeds(node.run("pull --auto"));
+        node.read("default/ecelerity.conf").ends_with("Max_Retries = 13\n")
+    });
     assert_eq!(node.read("default/relay.txt"), "relay password\n");
     assert!(!node.root.join("opt/msys/ecelerity/etc/.eccfg/conf/standby").exists());
     succeeds(server.ecconfigd(&["verify"], ""));
