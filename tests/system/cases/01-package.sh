@@ -39,6 +39,8 @@ lrwxrwxrwx /usr/bin/ecconfigd
 -rw-r--r-- /usr/lib/systemd/system/eccfg-put-running.service
 -rw-r--r-- /usr/lib/systemd/system/eccfg-put-running.timer
 -rw-r--r-- /usr/lib/systemd/system/eccfg-watch.service
+-rw-r--r-- /usr/lib/systemd/system/ecconfigd-backup.service
+-rw-r--r-- /usr/lib/systemd/system/ecconfigd-backup.timer
 -rw-r--r-- /usr/lib/systemd/system/ecconfigd-retry.service
 -rw-r--r-- /usr/lib/systemd/system/ecconfigd.service
 -rw-r--r-- /usr/lib/systemd/system/ecconfigd.socket

@@ -40,7 +40,7 @@ check_equal "$password" "$(password admin)" "the password is the same"
 check "a backup" in_host systemctl start ecconfigd-backup.service
 check_output 'kept the backups in /var/backups/ecconfigd' "purge" in_host dpkg --purge ecconfigd
 check_code 7 "the port is closed" live
-check_equal "" "$(remains | grep -v '^/var/\(backups/\)\?ecconfigd\(/\|$\)')" "only the data and the backups remain"
+check_equal "" "$(remains | sed -E '\#^/var/(backups/)?ecconfigd(/|$)#d')" "only the data and the backups remain"
 check_equal "" "$(in_host systemctl list-units --all --no-legend --plain 'ecc*')" "systemd has forgotten the units"
 
 check "install after the purge" dpkg_install "$(package)"

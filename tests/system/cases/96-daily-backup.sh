@@ -53,7 +53,7 @@ for kind in deb tarball; do
     check_within 90 "$kind: the status names the node" at "$kind" nodes_are_ahead "$kind"
     check "$kind: Postfix keeps the newer files" at "$kind" limit_is 12000000
     check "$kind: the node brings them back" at "$kind" as_admin 'eccfg commit --retry --message Restored --wait'
-    check_output 12000000 "$kind: the server has them again" at "$kind" \
+    PASSWORD=$secret check_output 12000000 "$kind: the server has them again" at "$kind" \
         curl_as admin "$server/config/default/boot/default/postfix/main.cf"
     check "$kind: Postfix still has them" at "$kind" limit_is 12000000
 

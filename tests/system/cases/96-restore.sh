@@ -70,6 +70,6 @@ check_nodes_have rebooted "it gets that commit"
 
 # No connection is closed, as after a power failure.
 ip -n cm4 link set eth0 down
-check_within 30 "a commit without the first server" at cm5 change without-cm4
+check_within 30 "an urgent commit without the first server" at cm5 change without-cm4 --config=push.pushOption=now
 check_within 45 "mta1: its long poll does not wait for the silent server" at mta1 node_has without-cm4
 check_nodes_have without-cm4 "it fails over"

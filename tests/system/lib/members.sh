@@ -44,10 +44,10 @@ logs_in() { # ACCOUNT PASSWORD
     PASSWORD=$2 curl_as "$1" "$server/config/" --output /dev/null
 }
 # Commits the given text through this host.
-change() { # TEXT
+change() { # TEXT [CLONE-OPTION]
     local clone=$WORK/clone-$host_machine
     rm -rf "$clone"
-    git_admin clone --quiet "$(repository)" "$clone" && commit "$clone" default/cluster.conf "$1"
+    git_admin clone --quiet "${@:2}" "$(repository)" "$clone" && commit "$clone" default/cluster.conf "$1"
 }
 has() { # TEXT: the result of a consistent read
     [ "$(curl_as admin "$server/config/default/boot/default/cluster.conf?consistent")" = "$1" ]
