@@ -77,6 +77,13 @@ fn renewed_keys_stay_with_their_certificate_until_they_are_committed() {
         }
     }
     assert!(!history(&server).contains("PRIVATE KEY"));
+
+    renew("4");
+    succeeds(machine.run("revert default"));
+    assert_eq!(machine.read("default/rsa.key"), key("Rsa3"));
+    machine.write("default/rsa.key", key("Ecc3"));
+    succeeds(machine.run("pull --auto"));
+    assert_eq!(machine.read("default/rsa.key"), key("Ecc3"), "the key of another secret");
 }
 
 #[test]
@@ -159,6 +166,25 @@ fn new_password_needs_consent() {
     assert_eq!(server.revision("default"), 1);
     succeeds(machine.run("commit --add-all --yes -m Policy"));
     assert_eq!(server.revision("default"), 2);
+}
+
+#[test]
+fn password_in_an_earlier_commit_or_another_branch_needs_consent_too() {
+    let server = Server::start();
+    for (branch, is_removed) in [("boot", true), ("draft", false)] {
+        let clone = server.git().clone_of("default");
+        clone.write("default/sasl_passwd", format!("smtp.example.net relay:{branch}\n"));
+        clone.commit("Add a relay");
+        if is_removed {
+            succeeds(clone.git(&["rm", "default/sasl_passwd"]));
+            clone.write("default/a.txt", "1\n");
+            clone.commit("Remove it");
+        }
+        let target = format!("HEAD:refs/heads/{branch}");
+        let printed = fails(clone.git(&["push", "origin", &target]));
+        assert!(printed.contains("may have a password in clear text"), "{printed}");
+        succeeds(clone.git(&["push", "-o", "allow=password", "origin", &target]));
+    }
 }
 
 #[test]

@@ -23,7 +23,9 @@ fn change_and_restore(mut server: Server) -> (Machine, Server) {
     let copy = |from, to| succeeds(Command::new("cp").arg("-a").args([from, to]).output().unwrap());
     copy(&state, &backup);
     let mut server = server.start_again(Options::default());
-    server.git().clone_of("default").push_file("a.conf", "new\n");
+    let clone = server.git().clone_of("default");
+    clone.push_file("a.conf", "between\n");
+    clone.push_file("a.conf", "new\n");
     set_servers(&machine, &[&server]);
     machine.ok("pull");
     machine.write("b.key", "lost secret\n");
@@ -107,8 +109,8 @@ fn commit_brings_the_lost_files_and_secrets_back_and_keeps_later_commits() {
         let printed = other.fails(1, "commit --add-all --retry");
         assert!(printed.contains("has lost changes that this working copy lacks"), "{printed}");
         let clone = server.git().clone_of("default");
-        clone.write("d.conf", "# unrelated\n");
-        clone.commit("Retry");
+        clone.write("a.conf", "between\n");
+        clone.commit("Bring back what a lagging node has");
         succeeds(clone.git(&["push", "-o", "retry"]));
         assert!(machine.ok("rollout").contains("ahead"));
 

@@ -39,7 +39,7 @@ pub fn new_clear_text(
     new: &[u8],
     policy: &ValidationSettings,
 ) -> Option<FileDiagnostic> {
-    let is_credential = has_name_of_credentials(path) && !new.is_empty();
+    let is_credential = !new.is_empty() && is_file_of_credentials(path, new);
     if !is_credential && private_key_ranges(new).is_empty() && password_ranges(new).is_empty() {
         return None;
     }
@@ -68,11 +68,16 @@ pub fn new_clear_text(
     Some(FileDiagnostic { file: path.to_owned(), diagnostic: key.or_else(password)? })
 }
 
-/// The content of a table of passwords, a key in DER or a bare seed does not show what it is.
-fn has_name_of_credentials(path: &str) -> bool {
-    let name = path.rsplit(['/', '.']).next().unwrap_or(path).to_lowercase();
-    let endings = ["passwd", "password", "passwords", "netrc", "key", "private", "p12", "pfx"];
-    endings.iter().any(|ending| name.ends_with(ending))
+/// A table of passwords or a bare seed shows what it is only by its name. In DER, a key starts with a version number, and a
+/// certificate does not.
+fn is_file_of_credentials(path: &str, content: &[u8]) -> bool {
+    let word = path.rsplit(['/', '.', '_', '-']).next().unwrap_or(path).to_lowercase();
+    let words = ["passwd", "password", "passwords", "netrc", "key", "private"];
+    words.contains(&word.as_str())
+        || matches!(
+            content,
+            [0x30, _, 2, 1, ..] | [0x30, 0x81, _, 2, 1, ..] | [0x30, 0x82, _, _, 2, 1, ..]
+        )
 }
 
 fn new_key(old: &str, new: &str, policy: &ValidationSettings) -> Option<Diagnostic> {
@@ -144,12 +149,14 @@ mod tests {
             let found = new_clear_text(path, || old.map(Vec::from), content, policy);
             human(&Report::from(Vec::from_iter(found)), &|_| Some(content.into()))
         };
-        for path in ["postfix/sasl_passwd", "tls.p12", "dkim/s1.private", ".netrc", "a/TLS.KEY"] {
+        for path in ["postfix/sasl_passwd", "dkim/s1.private", ".netrc", "a/TLS.KEY"] {
             let text = report(path, None);
             assert!(text.starts_with("warning[password]") && !text.contains("plum"), "{text}");
         }
         assert_eq!(report("postfix/sasl_passwd", Some(b"# committed\n")), "");
-        assert_eq!(report("tls.key.age", None) + &report("keys/list", None), "");
+        assert_eq!(report("tls.key.age", None) + &report("keys/turkey", None), "");
+        assert!(is_file_of_credentials("tls.der", b"\x30\x82\x04\xbd\x02\x01\x00\x30"));
+        assert!(!is_file_of_credentials("tls.der", b"\x30\x82\x03\x0d\x30\x82\x01\xf5"));
     }
 
     #[test]

@@ -67,7 +67,7 @@ remains() {
 check_equal "" "$(remains)" "none of the package's files remain"
 
 # Without the server's own data, the remaining files look like part of the original.
-sh_in_host "cd $state && rm -rf accounts audit cluster/log cluster/journal-* format logins node-keys secret-keys repo/global"
+sh_in_host "cd $state && rm -rf accounts audit cluster/log cluster/journal-* format lock logins node-keys secret-keys repo/global"
 check "a Subversion repository is enough to cause staging" dpkg_install "$(package)"
 cp "$WORK/output" "$WORK/install-output"
 check "the installation lists that repository" grep -x "  $state/repo/svn" "$WORK/install-output"

@@ -101,21 +101,16 @@ impl SecretCache {
 
     /// Like [`Self::save`], unless the file has the content of a cached plaintext.
     pub(crate) fn save_if_edited(&self, file: &Path, tree_path: &[u8]) -> Result<(), Error> {
-        match content_of(file) {
-            Ok(Some(content)) if self.has_plaintext(&content)? => Ok(()),
-            _ => self.save(file, tree_path),
-        }
-    }
-
-    pub(super) fn has_plaintext(&self, content: &[u8]) -> Result<bool, Error> {
-        for cached in self.files()? {
-            let has_size =
-                cached.metadata().is_ok_and(|metadata| metadata.len() == content.len() as u64);
-            if has_size && read(&cached)?.as_deref() == Some(content) {
-                return Ok(true);
+        if let Ok(Some(content)) = content_of(file) {
+            for cached in self.files()? {
+                let has_size =
+                    cached.metadata().is_ok_and(|metadata| metadata.len() == content.len() as u64);
+                if has_size && read(&cached)?.as_ref() == Some(&content) {
+                    return Ok(());
+                }
             }
         }
-        Ok(false)
+        self.save(file, tree_path)
     }
 
     /// Copies a file that is about to be replaced or removed. A backup in the tree could be committed.

@@ -173,10 +173,13 @@ impl TreeSecrets<'_> {
     pub fn renewed_keys(&self) -> Result<BTreeMap<Vec<u8>, Vec<u8>>, Error> {
         let mut keys = BTreeMap::new();
         for secret in self.edited()? {
+            // The committed key is still there if somebody has just replaced the ciphertext.
+            let known = [secret.committed, secret.current].into_iter().flatten();
+            let known: Vec<_> = known.map(|blob| self.cached(blob)).collect::<Result<_, _>>()?;
             if let Ok(Some(content)) =
                 cache::content_of(&disk::join(&self.working_copy.paths.tree, &secret.path))
                 && contains_private_key(&content)
-                && !self.cache().has_plaintext(&content)?
+                && !known.iter().flatten().any(|known| *known == content)
             {
                 keys.insert(secret.path, content);
             }

@@ -7,7 +7,7 @@
 //! | `fast_forward` | `boot` and `running` accept only fast-forwards |
 //! | `commit_rules` | no rule: collects the paths and revisions that [`ecconfigd_policy`] authorizes |
 //! | `content` | fsck and connectivity of new commits; add new content checks here |
-//! | `private_keys` | no commit adds a private key in clear text |
+//! | `clear_text` | no commit adds a private key or a password in clear text |
 //! | `attributes` | git must not convert files: `.gitattributes` |
 //! | `headers` | commit and tag headers |
 //! | `tree_rules` | modes and order of tree entries |
@@ -20,13 +20,13 @@
 //! The rules for names and paths are in `common/momentum/checkout.rs`, because `eccfg` applies them too.
 
 mod attributes;
+mod clear_text;
 mod commit_rules;
 mod content;
 mod fast_forward;
 mod headers;
 mod imported;
 mod other_authors;
-mod private_keys;
 mod running_size;
 mod tree_rules;
 mod tree_size;

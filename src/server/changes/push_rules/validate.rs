@@ -21,7 +21,7 @@ use git2::{ErrorClass, ObjectType, Oid, Repository};
 use super::commit_rules;
 use super::content::PushedContent;
 use super::other_authors::OtherAuthorRevisions;
-use super::{fast_forward, private_keys};
+use super::{clear_text, fast_forward};
 use crate::checks::{LiveChange, OtherHalf};
 use crate::proposals::base_of;
 use crate::{ClusterFacts, ConfigStore, Findings, active_settings};
@@ -140,7 +140,7 @@ pub fn validate_push(
                 tree_sizes: &store.tree_sizes,
                 should_continue,
                 check_blob: Box::new(move |file, bases| {
-                    private_keys::check(store, subcluster, repository, file, bases)
+                    clear_text::check(store, part, repository, file, bases)
                 }),
                 passed: Default::default(),
             };

@@ -171,6 +171,11 @@ fn with_stop_hint(
 ) -> Error {
     let Error::Refused(message) = error else { return error };
     let subcluster = &working_copy.own_checkout().subcluster;
+    if submitter.restores.is_some() {
+        let hint =
+            "commit the right version from a checkout, and run `eccfg rollout retry --allow-older`";
+        return Error::Refused(message.to_cause().hint(hint));
+    }
     if let Ok(status) = request_status(&mut submitter.remote, subcluster)
         && let Some(command) = undo_command(&status, Some(subcluster))
     {

@@ -60,8 +60,14 @@ pub(super) fn edits<'a>(
         let mut lost = checkout.repository.revwalk()?;
         lost.push(head)?;
         common.iter().try_for_each(|common| lost.hide(*common))?;
-        commits.extend(lost.flatten().take(MAX_NAMED).map(|commit| commit.to_string()));
-        let base = checkout.files(common.or(newest))?;
+        let mut base = checkout.files(common.or(newest))?;
+        let stored = checkout.files(newest)?;
+        for commit in lost.flatten().take(MAX_NAMED) {
+            commits.push(commit.to_string());
+            // A node that was lagging may have brought back these versions already.
+            let files = checkout.files(Some(commit))?.into_iter();
+            base.extend(files.filter(|(path, file)| stored.get(path) == Some(file)));
+        }
         let mut files = checkout.files(Some(head))?;
         if let Some(local) = edits_of(local, checkout) {
             files = with_edits(&files, &local.edits);

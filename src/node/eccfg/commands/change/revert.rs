@@ -11,7 +11,7 @@ use ecconfigd_base::print::printable;
 use ecconfigd_worktree::{FileStatus, WorkingCopy};
 
 use crate::Error;
-use crate::cli::paths::{resolve, resolve_unambiguous, versioned_path};
+use crate::cli::paths::{is_within, resolve, resolve_unambiguous, versioned_path};
 use crate::cli::selection::selected_changes;
 use crate::history::is_revision;
 use crate::output::changes::print_reverted;
@@ -22,8 +22,10 @@ pub fn run(session: &Session, files: &[PathBuf], result: &mut FilesResult) -> Re
     // A secret may be named by its plaintext, but only its encrypted file is under version control.
     let mut files = files.to_vec();
     let mut has_secret = false;
+    let edited = working_copy.secrets().edited()?;
     for file in &mut files {
         let path = resolve_unambiguous(&working_copy, file)?;
+        has_secret |= edited.iter().any(|secret| is_within(&secret.path, &path));
         let versioned = versioned_path(&working_copy, path.clone())?;
         if versioned != path {
             *file = working_copy.paths.tree.join(OsStr::from_bytes(&versioned));
