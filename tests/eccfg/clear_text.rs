@@ -193,7 +193,7 @@ fn only_those_who_may_read_secrets_see_what_a_node_has_not_committed() {
     let server = Server::start();
     let machine = Machine::named(&server, "mta1");
     machine.commit_file("default/relays", "# relays\n");
-    machine.write("default/relays", format!("[smtp.example.net]:587 {PASSWORD}\n"));
+    machine.write("default/relays", format!("smtp.example.net {PASSWORD}\n"));
     succeeds(machine.run("pull --auto"));
     let running = server.bare("default", &["rev-parse", "running"]);
     assert!(text(&machine.run("drift")).contains(PASSWORD));

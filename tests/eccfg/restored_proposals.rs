@@ -26,7 +26,7 @@ fn every_kind_of_change_is_reverted_and_can_be_restored_after_a_rejection() {
     node.ok("mv deleted renamed");
     node.chmod("script", 0o755);
     node.remove("replaced");
-    node.write("replaced/private", "private\n");
+    node.write("replaced/inner", "private\n");
     symlink("edited", node.etc("conf/link")).unwrap();
     node.write("global/half", "global\n");
     let after = node.files();

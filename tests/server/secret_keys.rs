@@ -154,7 +154,7 @@ fn link_to_an_ordinary_file_never_comes_to_lead_to_a_secret() {
     let link = |target: &str| symlink(target, lists.path.join("footer")).unwrap();
     link("a.key");
     assert_rejected(&lists, "boot", "could lead to a secret");
-    lists.push_file("a.key", "clear");
+    lists.push_risky_file("a.key", "clear");
     link("a.key");
     let proposed = lists.commit("Add a footer");
     succeeds(lists.git(&["push", "origin", "HEAD:refs/heads/proposals/footer"]));

@@ -126,7 +126,7 @@ fn subversion_metadata_cannot_go_live_and_is_not_exported_from_history() {
 fn server_with_secrets() -> Server {
     let server = Server::start();
     let clone = server.git().clone_of("default");
-    clone.push_file("default/a.key", "version one\n");
+    clone.push_risky_file("default/a.key", "version one\n");
     let recipient = create_key(server.curl("/subclusters/default/secret-keys"), None);
     succeeds(clone.git(&["rm", "default/a.key"]));
     clone.push_file("default/a.key.age", encrypt(&recipient, "version one\n"));

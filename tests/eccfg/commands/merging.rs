@@ -23,11 +23,11 @@ fn rename(clone: &Clone, from: &str, to: &str) {
 
 #[test]
 fn mode_and_contents_of_a_binary_file_are_merged() {
-    let (_server, machine, clone) = setup("key", b"\0old");
-    machine.chmod("key", 0o755);
-    clone.push_file("key", b"\0new");
+    let (_server, machine, clone) = setup("blob", b"\0old");
+    machine.chmod("blob", 0o755);
+    clone.push_file("blob", b"\0new");
     machine.ok("pull");
-    assert_eq!((machine.read("key").as_str(), machine.mode("key")), ("\0new", 0o755));
+    assert_eq!((machine.read("blob").as_str(), machine.mode("blob")), ("\0new", 0o755));
 }
 
 #[test]

@@ -53,8 +53,14 @@ pub fn password_ranges(content: &[u8]) -> Vec<Range<usize>> {
         ];
         Regex::new_many(&patterns).expect("the patterns are valid")
     });
-    let marked = MARKED.captures_iter(content).filter_map(|found| found.get_group(1));
-    passwords::ranges(content).into_iter().chain(marked.map(|span| span.range())).collect()
+    let mut ranges = passwords::ranges(content);
+    // Compiling the patterns would be most of the work of a short command.
+    let marks = [API_TOKEN_PREFIX, "Bearer ", "static:", "\n[", ":{"];
+    if content.starts_with(b"[") || marks.iter().any(|mark| contains(content, mark.as_bytes())) {
+        let marked = MARKED.captures_iter(content).filter_map(|found| found.get_group(1));
+        ranges.extend(marked.map(|span| span.range()));
+    }
+    ranges
 }
 
 /// The byte ranges to mask, in ascending order. None of them overlaps another, or splits a character or spans lines.

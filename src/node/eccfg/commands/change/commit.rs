@@ -11,8 +11,8 @@ use ecconfigd_base::print::{self, printable, printable_list, printable_truncated
 use ecconfigd_base::secret_path;
 use ecconfigd_client::WaveEntry;
 use ecconfigd_worktree::{
-    Checkout, FileEdits, FileStatus, LocalChange, SecretCache, TreeFiles, TreeValidator,
-    WorkingCopy, WorkingCopyLock, blocking_file, with_edits,
+    Checkout, FileEdits, FileStatus, LocalChange, LocalSecret, SecretCache, TreeFiles,
+    TreeValidator, WorkingCopy, WorkingCopyLock, blocking_file, with_edits,
 };
 use git2::Oid;
 
@@ -156,7 +156,12 @@ fn prepare_changes(
     ensure_no_edited_plaintext(working_copy, &renewed)?;
     let mut options = options.clone();
     for file in &mut options.files {
-        if working_copy.secrets().is_plaintext(&resolve(working_copy, file)?)? {
+        let path = resolve(working_copy, file)?;
+        let is_changed = |secret: &LocalSecret| secret.path == path && secret.status.is_some();
+        let secrets = working_copy.secrets();
+        if renewed.contains(&path)
+            || secrets.is_plaintext(&path)? && secrets.list()?.iter().any(is_changed)
+        {
             file.as_mut_os_string().push(secret_path::SUFFIX);
         }
     }
