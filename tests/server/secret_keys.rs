@@ -172,7 +172,7 @@ fn link_to_an_ordinary_file_never_comes_to_lead_to_a_secret() {
         succeeds(lists.git(command));
     }
     link("a.key");
-    lists.push_file("a.key", "dummy");
+    lists.push_risky_file("a.key", "dummy");
     succeeds(admin.git(&["pull"]));
     for clone in [&lists, &admin] {
         fs::remove_file(clone.path.join("a.key")).unwrap();

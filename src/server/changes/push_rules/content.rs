@@ -105,7 +105,8 @@ impl PushedContent<'_> {
             odb: self.repository.odb()?,
             rules: TreeRules::new(self.repository)?,
             should_continue: self.should_continue,
-            check_blob: &|file| (self.check_blob)(file, bases),
+            check_blob: &*self.check_blob,
+            bases,
         };
         tree_walk::walk_new(self.repository, tree, bases, seen, &mut objects)
     }
@@ -257,7 +258,9 @@ struct NewObjects<'a> {
     odb: Odb<'a>,
     rules: TreeRules<'a>,
     should_continue: &'a dyn Fn() -> bool,
-    check_blob: &'a dyn Fn((&[u8], Oid)) -> Result<(), Error>,
+    check_blob: &'a BlobCheck<'a>,
+    /// The trees of the commit's parents.
+    bases: &'a [Oid],
 }
 
 impl NewObjects<'_> {
@@ -268,7 +271,7 @@ impl NewObjects<'_> {
             Ok(_) => return Err(reject_path(path, "has a file mode but is not a blob")),
             Err(_) => return Err(reject_path(path, "is missing from the push")),
         };
-        (self.check_blob)((path, file.id()))?;
+        (self.check_blob)((path, file.id()), self.bases)?;
         if !self.is_special(file) {
             return Ok(());
         }
