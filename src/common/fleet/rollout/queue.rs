@@ -13,7 +13,7 @@ use ecconfigd_momentum::GLOBAL;
 use super::change::{self, CommittedChange, PendingChange};
 use super::plan::Wave;
 use super::planner::{PlannerInput, RolloutEvent, SubclusterDraft};
-use super::progress::{Tally, Timers};
+use super::progress::{Progress, Tally, Timers, progress_before_wave};
 use super::state::{CarriedPause, PAUSED_BY_GATES, Rollout, RolloutState, RolloutStates};
 use super::waves::{self, WaveDecision};
 use super::{lost, plan, stops, windows};
@@ -270,6 +270,10 @@ pub(super) fn start(
 
     let plan = plan::waves(input.settings, name, is_direct);
     let has_default_plan = plan[0] == Wave::First;
+    let has_own_node = input.nodes.of(name).any(|(_, node)| {
+        plan[0].admits(&node.node)
+            && progress_before_wave(input, draft.state, node) == Progress::Pending
+    });
     // Restarting all mail servers together interrupts the mail, which only an undo is worth.
     draft.state.may_restart = if is_direct {
         !new.is_empty() && new.iter().all(|change| change.is_undo)
@@ -294,8 +298,9 @@ pub(super) fn start(
         verdicts: Vec::new(),
     });
     waves::start_next(draft);
-    // The nodes that the replaced rollout has taken in stay first, or each commit could take down another one.
-    if let Some(replaced) = first_wave.filter(|_| !is_direct) {
+    // The nodes that the replaced rollout has taken in stay first, or each commit could take down another one. Once the
+    // wave has a node of its own again, they would only be a second one at risk.
+    if let Some(replaced) = first_wave.filter(|_| !is_direct && !has_own_node) {
         for node in replaced.added {
             let is_offer = replaced.offered.contains(&node);
             waves::take_in(draft, node, is_offer);

@@ -4,7 +4,7 @@ use ecconfigd_api::{GateVerdict, PullWait, RolloutAction, WaitReason};
 
 use super::Site;
 use super::waves::report_traffic;
-use crate::rollout::{CommandError, RolloutEvent};
+use crate::rollout::{CommandError, PlannerCommand, RolloutEvent};
 
 /// Runs each script on four nodes.
 fn check(scripts: &[&'static str]) {
@@ -55,6 +55,17 @@ fn commit_replaces_the_candidate_for_one_bake_time_and_on_the_same_node() {
         "commit a, 0 baking, wait 30, commit b, = running updates 3111, 0 baking, wait 1, commit c, = running bake 3111",
         "commit a, wait 11, 1 baking, commit b, = running updates 1311",
     ]);
+}
+
+#[test]
+fn node_that_has_stood_in_for_the_canary_does_not_go_first_beside_it() {
+    let mut site = Site::with_defaults("", 3);
+    let canary = site.west[0].clone();
+    site.configure(&format!("waves = ( \"c\" ) }} group \"c\" {{ nodes = ( \"{canary}\" )"));
+    site.run("hold 0, commit a, 1 baking, commit b, = running updates 331");
+    let command = PlannerCommand::Unhold { node: canary };
+    site.execute(&command).unwrap();
+    site.run("commit c, = running updates 411");
 }
 
 #[test]
