@@ -114,14 +114,16 @@ impl Visit {
 
     /// The status of a subcluster's rollout. Blocks.
     pub(crate) fn rollout(&self, subcluster: &str) -> RolloutStatus {
-        let status = rollouts::local_status(&self.app, subcluster);
-        match status.state {
-            // Only the leader knows whether it is blocked.
-            RolloutPhase::Running => {
-                Handle::current().block_on(rollouts::status(&self.app, subcluster))
-            }
-            _ => status,
+        let mut status = rollouts::local_status(&self.app, subcluster);
+        // Only the leader knows what a running rollout waits for, and whether it is blocked.
+        if status.state == RolloutPhase::Running {
+            status = Handle::current().block_on(rollouts::status(&self.app, subcluster));
         }
+        if let Some(stop) = &mut status.stop {
+            let caller = &self.visitor.caller;
+            Handle::current().block_on(rollouts::add_secret_output(&self.app, caller, stop));
+        }
+        status
     }
 
     /// The location in the parameters. `r` defaults to the newest revision. Blocks.

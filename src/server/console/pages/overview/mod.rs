@@ -13,11 +13,10 @@ use std::time::{Duration, Instant};
 
 use ecconfigd_api::{NodeState, RolloutPhase, RolloutStatus};
 use ecconfigd_control::Error;
-use ecconfigd_control::rollouts::{local_statuses, status};
+use ecconfigd_control::rollouts::local_statuses;
 use ecconfigd_momentum::GLOBAL;
 use ecconfigd_repository::RevisionInfo;
 use ecconfigd_validation::counted;
-use tokio::runtime::Handle;
 
 use self::census::{ByState, CountedNodes, NodeCensus};
 use super::phrases::{ago, node_badge, node_tone, outcome, revision_link, rollout_badge};
@@ -59,10 +58,10 @@ pub(super) fn page(visit: &Visit) -> Result<Page, Error> {
 fn statuses(visit: &Visit) -> RolloutStatuses {
     let mut statuses = local_statuses(&visit.app);
     let started = Instant::now();
-    // Only the leader knows what a running rollout waits for, and whether it is blocked.
-    let running = statuses.iter_mut().filter(|(_, status)| status.state == RolloutPhase::Running);
-    for (name, local) in running.take_while(|_| started.elapsed() < LEADER_TIME_LIMIT) {
-        *local = Handle::current().block_on(status(&visit.app, name));
+    for (name, local) in statuses.iter_mut().take_while(|_| started.elapsed() < LEADER_TIME_LIMIT) {
+        if matches!(local.state, RolloutPhase::Running | RolloutPhase::Stopped) {
+            *local = visit.rollout(name);
+        }
     }
     statuses
 }
