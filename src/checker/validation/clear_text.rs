@@ -39,13 +39,12 @@ pub fn new_clear_text(
     new: &[u8],
     policy: &ValidationSettings,
 ) -> Option<FileDiagnostic> {
-    let is_credential = !new.is_empty() && is_file_of_credentials(path, new);
-    if !is_credential && private_key_ranges(new).is_empty() && password_ranges(new).is_empty() {
+    let has_key = !private_key_ranges(new).is_empty();
+    let is_credential = !has_key && is_file_of_credentials(path, new);
+    if !has_key && !is_credential && password_ranges(new).is_empty() {
         return None;
     }
-    let old = old();
-    let is_new_credential = is_credential && old.is_none();
-    let old = old.unwrap_or_default();
+    let old = old().unwrap_or_default();
     let [old, new] = [&old, new].map(|content| decode(content).0);
     let argument = shell_quoted(path.as_bytes());
     let key = new_key(&old, &new, policy).map(|key| {
@@ -62,7 +61,8 @@ pub fn new_clear_text(
         Diagnostic::warning(Span::default(), Code::Password, message).with_help(help)
     };
     let password = || {
-        let found = is_new_credential.then(by_name).or_else(|| new_password(&old, &new));
+        let found = (is_credential && has_new_entry(&old, &new)).then(by_name);
+        let found = found.or_else(|| new_password(&old, &new));
         found.filter(|_| is_checked)
     };
     Some(FileDiagnostic { file: path.to_owned(), diagnostic: key.or_else(password)? })
@@ -78,6 +78,12 @@ fn is_file_of_credentials(path: &str, content: &[u8]) -> bool {
             content,
             [0x30, _, 2, 1, ..] | [0x30, 0x81, _, 2, 1, ..] | [0x30, 0x82, _, _, 2, 1, ..]
         )
+}
+
+fn has_new_entry(old: &str, new: &str) -> bool {
+    let known: HashSet<&str> = old.lines().map(str::trim).collect();
+    let mut lines = new.lines().map(str::trim);
+    lines.any(|line| !line.is_empty() && !line.starts_with('#') && !known.contains(line))
 }
 
 fn new_key(old: &str, new: &str, policy: &ValidationSettings) -> Option<Diagnostic> {
@@ -141,9 +147,9 @@ mod tests {
     }
 
     #[test]
-    fn new_file_with_the_name_of_credentials_is_a_risk_and_is_not_quoted() {
+    fn new_entry_in_a_file_of_credentials_is_a_risk_and_is_not_quoted() {
         let settings = Settings::default();
-        let content = b"smtp.example.net relay:plum-Kettle\n";
+        let content = b"# relays\nsmtp.example.net relay:plum-Kettle\n";
         let report = |path: &str, old: Option<&[u8]>| {
             let policy = settings.validation.of("west");
             let found = new_clear_text(path, || old.map(Vec::from), content, policy);
@@ -153,7 +159,8 @@ mod tests {
             let text = report(path, None);
             assert!(text.starts_with("warning[password]") && !text.contains("plum"), "{text}");
         }
-        assert_eq!(report("postfix/sasl_passwd", Some(b"# committed\n")), "");
+        assert_ne!(report("postfix/sasl_passwd", Some(b"# relays\n")), "");
+        assert_eq!(report("postfix/sasl_passwd", Some(b"smtp.example.net relay:plum-Kettle")), "");
         assert_eq!(report("tls.key.age", None) + &report("keys/turkey", None), "");
         assert!(is_file_of_credentials("tls.der", b"\x30\x82\x04\xbd\x02\x01\x00\x30"));
         assert!(!is_file_of_credentials("tls.der", b"\x30\x82\x03\x0d\x30\x82\x01\xf5"));
