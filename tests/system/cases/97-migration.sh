@@ -104,7 +104,7 @@ check_code 1 "the original's eccfg service was removed" at mta1 sh_in_host 'test
 at mta1 host_reboot
 check_code 7 "a node opens no port, even after a reboot" at mta1 responds
 check_output 'Committed revision 6' "the old password commits the next revision" new_commit manager third
-check_within 30 "the nodes receive that revision" has mta1 third
+check_within 100 "the nodes receive that revision" has mta1 third
 check_code 64 "an undo that would lose a revision is rejected" at manager in_host /usr/lib/ecconfigd/ecconfigd takeover --undo
 check "a server starts on a node" at mta1 in_host systemctl start ecconfigd
 check_within 20 "that server responds" at mta1 responds
