@@ -76,7 +76,7 @@ fn server_exits_and_creates_no_new_data_when_its_directory_is_replaced() {
     let output = start_on(&server.root);
     assert_eq!(output.status.code(), Some(EX_TEMPFAIL), "{}", text(&output));
     assert!(text(&output).contains("has had a site"), "{}", text(&output));
-    assert!(!state.join("accounts").exists() && !state.join("repo").exists());
+    assert_eq!(fs::read_dir(&state).unwrap().count(), 0);
 
     fs::remove_dir_all(&state).unwrap();
     fs::rename(&away, &state).unwrap();

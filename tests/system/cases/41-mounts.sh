@@ -21,7 +21,7 @@ pid=$(unit MainPID)
 in_host mount --bind /srv/empty /var/ecconfigd
 check_within 5 "a mount over the state directory stops the server" not in_host test -d "/proc/$pid"
 check_output 'covered by a mount' "it logs the reason" journal
-check_within 10 "it does not start on the empty directory" sh_in_host 'journalctl -u ecconfigd | grep -q "now contains no data"'
+check_within 10 "it does not start on the empty directory" sh_in_host 'journalctl -u ecconfigd | grep -q "this host has had a site"'
 check_equal "" "$(ls "$host_root/srv/empty")" "it has written nothing there"
 in_host umount /var/ecconfigd
 check_within 40 "it recovers after the unmount" responds

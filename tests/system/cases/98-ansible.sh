@@ -18,7 +18,7 @@ hosts_boot "$layer" cm1 cm2 cm3 mta1
 # Ansible takes the node for a Red Hat host, and Debian's dnf finds the package's requirements there.
 imitate_red_hat() {
     printf '%s\n' 'Name: base' 'Version: 1' 'Release: 1' 'Summary: Base' 'License: MIT' \
-        'Provides: /bin/sh chkconfig glibc = 2.34 shadow-utils systemd util-linux system-release(releasever) = 9' \
+        'Provides: /bin/sh chkconfig glibc = 2.34 procps-ng shadow-utils systemd util-linux system-release(releasever) = 9' \
         '%description' '%files' >"$host_root/root/base.spec"
     echo 'Red Hat Enterprise Linux release 9.0 (Plow)' >"$host_root/etc/redhat-release"
     printf '%s\n' 'ID=rhel' 'NAME="Red Hat Enterprise Linux"' 'VERSION_ID=9.0' >"$host_root/usr/lib/os-release"
