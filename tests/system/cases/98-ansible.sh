@@ -136,7 +136,8 @@ hint() { # PATTERN: prints the matching command of the last error
 }
 erase() {
     sh_in_host 'systemctl stop ecconfigd.socket ecconfigd.service &&
-        rm -rf /var/ecconfigd /opt/msys/ecelerity/etc/.eccfg && systemd-tmpfiles --create ecconfigd.conf'
+        rm -rf /var/ecconfigd /var/lib/ecconfigd-host /opt/msys/ecelerity/etc/.eccfg &&
+        systemd-tmpfiles --create ecconfigd.conf'
 }
 as_admin() { # COMMAND
     in_host env ECCFG_USERNAME=admin "ECCFG_PASSWORD=$secret" sh -ec "PATH=\$PATH:/opt/msys/ecelerity/bin; $1"
