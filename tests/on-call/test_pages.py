@@ -42,6 +42,12 @@ PAGES = {
     "help": "--fingerprint SHA256:",
     "account": "token",
 }
+# A reader sees neither the output of commands nor uncommitted edits.
+READER_PAGES = PAGES | {
+    "rollout?s=default": "the output is hidden",
+    "nodes?state=failed": "the output is hidden",
+    "node?name=mta04": "Only those who may read the secrets",
+}
 ADMIN_PAGES = {
     "promote?s=eu": "to all nodes?",
     "proposal?s=staging&name={proposal}&confirm=discard": "Reject this proposal?",
@@ -104,7 +110,7 @@ class Matrix(TestCase):
         self.check_pages("admin", PAGES | ADMIN_PAGES)
 
     def test_all_pages_are_accessible_to_a_reader_on_every_screen(self):
-        self.check_pages("oncall", PAGES | {"accounts": "only administrators may"})
+        self.check_pages("oncall", READER_PAGES | {"accounts": "only administrators may"})
 
     def test_reader_without_javascript_sees_all_pages_but_no_buttons(self):
         browser = Browser(self.addCleanup, self.server, scripts=False).log_in("oncall")
@@ -113,7 +119,7 @@ class Matrix(TestCase):
         forbidden = {page.split("?")[0] for page in ADMIN_PAGES} - {"revoke-token", "proposal"}
         offers = [f"[{key}^='/console/{name}?'], [{key}='/console/{name}']" for name in forbidden for key in ("href", "action")]
         offers += ["main [method=post]:not([action^='/console/account'])", "[href*='confirm=']"]
-        for page, text in (PAGES | ADMIN_PAGES).items():
+        for page, text in (READER_PAGES | ADMIN_PAGES).items():
             with self.subTest(page=page):
                 if page.split("?")[0] in forbidden:
                     self.assertEqual(self.server.request(f"/console/{page}", "oncall").status, 403)

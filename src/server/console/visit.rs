@@ -119,11 +119,16 @@ impl Visit {
         if status.state == RolloutPhase::Running {
             status = Handle::current().block_on(rollouts::status(&self.app, subcluster));
         }
+        self.add_output(&mut status);
+        status
+    }
+
+    /// Adds the output of the commands that have stopped a rollout, if the visitor may see it. Blocks.
+    pub(crate) fn add_output(&self, status: &mut RolloutStatus) {
         if let Some(stop) = &mut status.stop {
             let caller = &self.visitor.caller;
             Handle::current().block_on(rollouts::add_secret_output(&self.app, caller, stop));
         }
-        status
     }
 
     /// The location in the parameters. `r` defaults to the newest revision. Blocks.

@@ -62,6 +62,7 @@ impl ShownRollout {
     /// The rollout that is in progress, waiting or stopped. Blocks.
     pub(super) fn current(visit: &Visit, name: &str) -> Option<Self> {
         let mut status = Handle::current().block_on(rollouts::status(&visit.app, name));
+        visit.add_output(&mut status);
         if !is_unsettled(&status) {
             return None;
         }
