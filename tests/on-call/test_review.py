@@ -85,7 +85,7 @@ class Review(TestCase):
         changed = RAISED.replace("false", "true") + "Retry_Intervall = 600\n"
         propose(self.server, {MAIN: changed})
         browser = self.browser().press("Review")
-        self.assertRegex(browser.text, "(?s)2 risks.*open relay.*did you mean")
+        self.assertRegex(browser.text, "(?s)2 risks.*did you mean.*open relay")
         self.assertRegex(browser.text, r"max_outbound_connections\s+6\s+10\s+default/ecelerity.conf:7")
         self.assertEqual([mark.text for mark in browser.all("mark")][:2], ["6", "10"])
         self.assertIn("/console/revision?s=default&r=3", browser.press("Approve").current_url)

@@ -95,6 +95,12 @@ fn table(visit: &Visit, rows: &[FleetRow<'_>]) -> HtmlTable {
                 Some(hold) if row.state() == NodeState::Held => {
                     Phrase::from("held ") + hold_details(hold)
                 }
+                _ if row.state() == NodeState::Failed
+                    && let Some(error) =
+                        row.received.error_for(&visit.app, &visit.visitor.caller) =>
+                {
+                    error.into()
+                }
                 _ => row.reason().into(),
             },
         ]

@@ -202,8 +202,8 @@ fn failed_nodes(visit: &Visit, subcluster: &str, nodes: &CountedNodes<'_>) -> Ca
         card = card.action(undo::revision_button(visit, name, info.number));
     }
     let failures = nodes.first.iter().map(|row| {
-        let report = &row.received.report;
-        let details = report.failure.as_deref().filter(|_| report.error.is_some());
+        let details = row.received.failure_for(&visit.app, &visit.visitor.caller);
+        let details = details.filter(|_| row.received.report.error.is_some());
         Failure { node: row.node(), reason: row.reason(), details }
     });
     add_failures(card, failures).with(remainder(nodes))
