@@ -96,10 +96,11 @@ fn table(visit: &Visit, rows: &[FleetRow<'_>]) -> HtmlTable {
                     Phrase::from("held ") + hold_details(hold)
                 }
                 _ if row.state() == NodeState::Failed
-                    && let Some(error) =
-                        row.received.error_for(&visit.app, &visit.visitor.caller) =>
+                    && let Some(failure) =
+                        row.received.failure_for(&visit.app, &visit.visitor.caller)
+                    && failure.has_command_output() =>
                 {
-                    error.into()
+                    failure.reason().into()
                 }
                 _ => row.reason().into(),
             },
