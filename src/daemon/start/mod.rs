@@ -59,7 +59,7 @@ impl OpenedState {
         system_limits::check_threads().map_err(Failure::cannot_spawn_thread)?;
         let layout = args.layout();
         state_format::check(&layout)?;
-        // Not even the lock belongs into a directory whose disk is not mounted.
+        // Not even the lock belongs in a directory whose disk is not mounted.
         state_directory::check_not_lost(&layout)?;
         first_start::create_state(&layout)?;
         Self::with_lock(args, lock::acquire(&layout)?)
