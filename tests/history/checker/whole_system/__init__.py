@@ -6,6 +6,7 @@ site must pass a `checkpoint`, and the `oracle` checks the `transcript`.
 
 import collections
 import math
+import pickle
 import random
 import shutil
 import threading
@@ -36,6 +37,7 @@ IN_A_LONG_RUN = [
     "joint commit", "node commit", "node fault", "proposals and scheduled changes", "push", "restore", "retry",
     "reverts despite a fault", "rotate key", "secret", "stable direct changes", "starts by hand", "stops",
     "successful waits", "undo", "uses of revoked tokens",
+    "loads of a service", "killed services", "stopped services", "changes while a daemon is down",
 ]
 
 
@@ -91,11 +93,11 @@ def _run_rounds(site, args):
         checkpoint.settle(site)
         _report("the statuses match the mail servers")
         # A violation says more than the failure of the repairs that may follow from it.
-        if problems := Oracle(site).problems():
+        if problems := Oracle(site, site.histories()).problems():
             return problems
         checkpoint.repair(site, operators)
         _report("all nodes run the newest release")
-        oracle = Oracle(site)
+        oracle = Oracle(site, site.histories())
         if problems := oracle.problems():
             return problems
         acknowledged = collections.Counter(request.kind for request in site.transcript.requests if request.is_ok)
@@ -139,6 +141,7 @@ def _observe(site, stopping):
 def _save(site):
     """Keeps the evidence, because the disks disappear with the namespaces."""
     site.transcript.write(site.directory / "transcript.jsonl")
+    (site.directory / "site.pickle").write_bytes(pickle.dumps(site))
     for member in site.members:
         member.kill()
         member.save_state(site.directory)

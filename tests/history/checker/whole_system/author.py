@@ -8,9 +8,10 @@ from pathlib import Path
 from client import OUTCOME_UNKNOWN
 from history import OK, REJECTED, UNKNOWN
 
-from . import markers
+from . import markers, service, undos
 from .markers import GLOBAL, GOOD, Marker
-from .site import PLAINTEXT, git
+from .site import PLAINTEXT, WITH_SERVICE, git
+from .transcript import Request
 
 # A file that many changes edit.
 SHARED_FILE = "default/ecelerity.conf"
@@ -53,6 +54,8 @@ class Author:
         weights = {self.with_eccfg: 4, self.with_api: 4, self.with_git: 3, self.secret: 2, self.joint: 2, self.to_global: 1}
         if self.site.is_calm:
             del weights[self.joint], weights[self.to_global]
+        if self.subcluster in WITH_SERVICE:
+            weights[self.to_service] = 7
         [way] = self.rng.choices(list(weights), weights.values())
         return way(effect, **options)
 
@@ -85,6 +88,11 @@ class Author:
         with self.checkout() as (tree, eccfg):
             self._write(tree, marker, "change")
             return eccfg(self._begin("commit", [marker], options), *_commit_arguments(_subject(marker), options))
+
+    def to_service(self, effect: str = GOOD, **options) -> Request:
+        marker = self.marker(effect)
+        self.site.service_markers.add(marker)
+        return self.add_with_api(marker, f"{service.NAME}/change", **options)
 
     def secret(self, effect=GOOD, **options):
         marker = self.marker(effect)
@@ -144,7 +152,7 @@ class Author:
     def remove_bad_changes(self, **options):
         """Edits the bad changes out of the files, except for the joint changes of other subclusters."""
         with self.checkout() as (tree, eccfg):
-            files = [path for path in [*tree.glob("default/*"), *tree.glob("global/*.conf")] if path.is_file()]
+            files = [path for path in [*tree.glob("default/**/*"), *tree.glob("global/*.conf")] if path.is_file()]
             found = {path: markers.find(path.name + path.read_text(errors="replace")) for path in files}
             present = frozenset().union(*found.values())
             own = {marker.number for marker in markers.of_repository(present, self.subcluster)}
@@ -158,7 +166,8 @@ class Author:
                         path.write_text(path.read_text().replace(f"# {marker}\n", ""))
                     else:
                         path.unlink()
-            return eccfg(self._begin("fix", [], options), *_commit_arguments("Remove the bad changes", options))
+            subject = undos.of_fix(next(self.site.numbers), unwanted)
+            return eccfg(self._begin("fix", [], options), *_commit_arguments(subject, options))
 
     def _write(self, tree, marker, name=None):
         """Puts a marker into a new file or, unless that has a name, perhaps into the shared one."""

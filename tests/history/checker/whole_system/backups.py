@@ -5,6 +5,7 @@ import shlex
 import tarfile
 import tempfile
 
+from . import markers
 from .markers import GLOBAL
 from .site import PLAINTEXT, SUBCLUSTERS, git, require, server_arguments
 
@@ -21,7 +22,9 @@ def create(site, member):
         archive.extractall(directory)
         for name in [*SUBCLUSTERS, GLOBAL]:
             repository = f"--git-dir={directory}/ecconfigd/repo/{name}"
-            heads[name] = git(repository, "rev-parse", "boot").stdout.strip()
+            if history := markers.parse_log(git(repository, *markers.LOG_ARGUMENTS).stdout):
+                head = history[len(history)]
+                heads[name] = {"commit": head.commit, "markers": " ".join(map(str, head.markers))}
             has_plaintext |= PLAINTEXT in git(repository, "cat-file", "--batch-all-objects", "--batch").stdout
     request.response["has_plaintext"] = has_plaintext
     request.response["heads"] = heads

@@ -31,7 +31,9 @@ def _finish_failed_starts(site):
     """A node without a restart command cannot see that a start has failed. docs/nodes.md says what its person does then."""
     for node in site.nodes:
         starts = list(itertools.takewhile(lambda load: load.is_by_hand and markers.bad(load.markers), node.loads()[::-1]))
-        if starts and now() - starts[-1].time > USUAL_TIME:
+        loaded = [load for load in node.service_loads()[::-1] if not load.is_refused]
+        starts += itertools.takewhile(lambda load: load.is_by_hand and markers.is_toxic(load.installed), loaded)
+        if any(now() - start.time > USUAL_TIME for start in starts):
             request = site.on_node(site.begin("retry on node", node.subcluster, node.name), node, "pull", "--retry")
             request.finish(OK, request.response)
 
@@ -72,10 +74,12 @@ def discard_edits(site):
     for node in site.nodes:
         if not any(node.tree.glob("default/local-*")):
             continue
+        discarding = site.begin("discard edits", node.subcluster, node.name)
         for path in _uncommitted_files(node):
             site.on_node(site.begin("edit"), node, "revert", path)
         for path in _uncommitted_files(node):
             path.unlink(missing_ok=True)
+        discarding.finish(OK, {})
 
 
 def _uncommitted_files(node):
@@ -122,7 +126,7 @@ def _differences(site, must_be_complete):
         elif len(rows) != len(listings):
             yield f"{len(listings)} members list {node.name} {len(rows)} times"
         else:
-            comparison = _Comparison(node, site.edits[node.name], histories)
+            comparison = _Comparison(node, site.edits[node.name], site.service_markers, histories)
             if (must_be_complete or not any(row["held"] for row in rows)) and (fault := node.smtp_fault()):
                 yield f"{node.name} {fault}"
             for row in rows:
@@ -134,41 +138,47 @@ def _differences(site, must_be_complete):
 
 
 class _Comparison:
-    """Each method yields the ways in which one mail server differs from what the servers say."""
+    """Each method yields the ways in which the daemons of one node differ from what the servers say."""
 
-    def __init__(self, node, edits, histories):
+    def __init__(self, node, edits, service_markers, histories):
         self.name = node.name
         self.edits = edits
         self.active = node.active() - edits
+        self.in_service = node.active_in_service()
+        self.service_markers = service_markers
         self.histories = [histories[node.subcluster], histories[GLOBAL]]
 
     def _markers(self, revisions):
         halves = (history[number].markers for history, number in zip(self.histories, revisions))
         return set().union(*halves) - self.edits
 
+    def _difference(self, expected: set) -> set:
+        return (expected ^ self.active) | ((expected & self.service_markers) ^ self.in_service)
+
     def with_row(self, row):
         loaded = (row.get("loaded"), row[GLOBAL].get("loaded"))
-        if all(loaded) and (difference := self._markers(loaded) ^ self.active):
-            yield f"{self.name} is shown with revisions {loaded}, but its mail server differs in {difference}"
+        if all(loaded) and (difference := self._difference(self._markers(loaded))):
+            yield f"{self.name} is shown with revisions {loaded}, but its daemons differ in {difference}"
         # The health is unknown while a commit that was made on the node waits for its rollout.
-        if row["health"] == ("healthy" if markers.bad(self.active) else "unhealthy"):
-            yield f"{self.name} is shown as {row['health']}, with the bad changes {list(markers.bad(self.active))}"
+        bad = markers.bad(self.active | self.in_service)
+        if row["health"] == ("healthy" if bad else "unhealthy"):
+            yield f"{self.name} is shown as {row['health']}, with the bad changes {list(bad)}"
 
     def with_rollout(self, status, row):
         revisions = [status["stable"][half]["revision"] for half in ("own", GLOBAL)]
         stable = self._markers(revisions)
-        if unproven := markers.bad(self.active):
+        if unproven := markers.bad(self.active | self.in_service):
             yield f"{self.name} has not reverted {unproven}"
-        difference = stable ^ self.active
+        difference = self._difference(stable)
         if row["state"] == "failed":
             # It may have rejected the stable release too, and then runs an earlier one.
             earlier = [history[number].markers for history, last in zip(self.histories, revisions) for number in range(1, last + 1)]
-            difference = set(self.active).difference(*earlier)
+            difference = set(self.active | self.in_service).difference(*earlier)
         if difference and status["state"] in ("complete", "stopped"):
             yield f"the rollout is {status['state']}, but {self.name} differs from the stable release in {difference}"
 
     def with_newest(self, row):
         if row["state"] != "ok":
             yield f"{self.name} is shown as {row['state']}: {row.get('error')}"
-        if difference := self._markers([len(history) for history in self.histories]) ^ self.active:
+        if difference := self._difference(self._markers([len(history) for history in self.histories])):
             yield f"{self.name} differs from the newest release in {difference}"

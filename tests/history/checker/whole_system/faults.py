@@ -7,13 +7,16 @@ import plan
 from history import OK
 from nemesis import Nemesis
 
-from . import backups, markers
+from . import backups, daemons
+from .daemons import REVERT_TIMEOUT
+from .mail_node import MailNode
 
 # Seconds between faults. Rollouts need more time than commits do.
 RECOVERY = (3, 12)
 RESTORE_PROBABILITY = 0.1
-# Seconds that a node gets for a revert. It takes a fraction of that.
-REVERT_TIMEOUT = 60
+SERVICE_STOP_PROBABILITY = 0.3
+# Seconds. Some stops are shorter than the `confirm` time, and others last through several trials.
+SERVICE_STOP = (1, 15)
 DAY = 86400
 
 
@@ -45,7 +48,7 @@ class ServerFaults:
 
 
 class NodeFaults:
-    """Kills, pauses and isolates nodes, and fills their disks."""
+    """Kills, pauses and isolates nodes, fills their disks and stops their services."""
 
     def __init__(self, site, seed, stopping, report):
         self.site = site
@@ -56,6 +59,9 @@ class NodeFaults:
     def run(self):
         while not self.stopping.wait(self.rng.uniform(0, 5)):
             node = self._victim()
+            if node.service and self.rng.random() < SERVICE_STOP_PROBABILITY:
+                self._stop_service(node)
+                continue
             inject = self.rng.choice([node.kill, node.pause, node.isolate, node.fill_disk])
             duration = self.rng.uniform(0.5, 6)
             fault = self.site.begin("node fault", node.subcluster, node.name, command=inject.__name__.replace("_", "-"))
@@ -66,12 +72,22 @@ class NodeFaults:
             node.heal()
             fault.finish(OK, response)
 
+    def _stop_service(self, node: MailNode) -> None:
+        duration = self.rng.uniform(*SERVICE_STOP)
+        fault = self.site.begin("node fault", node.subcluster, node.name, command="stop-service")
+        self.report(f"{fault.command} {node.name} for {duration:.1f} s")
+        node.service.stop()
+        self.stopping.wait(duration)
+        daemons.await_tested_files(self.site, node)
+        node.service.start()
+        fault.finish(OK, {})
+
     def _await_revert(self, node):
-        """Prolongs a fault while the mail server runs a bad change, because a revert needs no server and no space."""
-        if not markers.bad(node.active()):
+        """Prolongs a fault while a daemon runs a bad change, because a revert needs no server and no space."""
+        if not node.bad_changes():
             return {}
         deadline = time.monotonic() + REVERT_TIMEOUT
-        while (bad := markers.bad(node.active())) and time.monotonic() < deadline:
+        while (bad := node.bad_changes()) and time.monotonic() < deadline:
             time.sleep(0.2)
         return {"not_reverted": sorted(map(str, bad))}
 

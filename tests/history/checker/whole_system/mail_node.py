@@ -6,7 +6,7 @@ import signal
 import subprocess
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import NamedTuple, Optional
 
@@ -14,6 +14,7 @@ import hosts
 from disk import Disk
 
 from . import markers, smtp
+from .service import Service, ServiceLoad
 from .transcript import now
 
 MAIL_SERVER = Path(__file__).with_name("mail-server")
@@ -32,6 +33,7 @@ class Load(NamedTuple):
     is_refused: bool
     # Whether a person has started the mail server, rather than the node.
     is_by_hand: bool
+    is_restart: bool
     markers: frozenset
 
 
@@ -51,6 +53,9 @@ class MailNode:
         self.log = cluster.directory / f"{name}.log"
         self._loads = cluster.directory / f"{name}.loads"
         self._loads.write_text("0 loaded\n")
+        self.service = None
+        # Returns when a person may start a dead daemon.
+        self._await_start = lambda: None
         self._is_up = threading.Event()
         self._agent = None
         # Held while the agent runs, and while a person has stopped the timer.
@@ -62,6 +67,16 @@ class MailNode:
         threading.Thread(target=self._supervise, daemon=True).start()
         if not can_restart:
             threading.Thread(target=self._start_by_hand, daemon=True).start()
+
+    def __getstate__(self) -> dict:
+        """What tests/history/recheck needs."""
+        return {name: vars(self)[name] for name in ("name", "subcluster", "service", "_loads")}
+
+    def add_service(self, can_restart: bool, await_start: Callable[[], None]) -> None:
+        self.service = Service(self.root, self.tree, can_restart)
+        self._await_start = await_start
+        if not can_restart:
+            threading.Thread(target=self._start_service_by_hand, daemon=True).start()
 
     @property
     def eccfg(self):
@@ -102,7 +117,18 @@ class MailNode:
             is_down = any(marker.effect in markers.FATAL for marker in self.active())
             down_for = down_for + 1 if is_down else 0
             if down_for >= RESPONSE_TIME:
+                self._await_start()
                 subprocess.run([MAIL_SERVER, "start"], env=self.environment, capture_output=True, check=False)
+                down_for = 0
+
+    def _start_service_by_hand(self) -> None:
+        down_for = 0
+        while self._is_up.wait():
+            time.sleep(1)
+            down_for = down_for + 1 if self.service.is_killed() else 0
+            if down_for >= RESPONSE_TIME:
+                self._await_start()
+                self.service.start()
                 down_for = 0
 
     def upgrade(self, binaries):
@@ -138,7 +164,18 @@ class MailNode:
 
     def loads(self):
         lines = self._loads.read_text().split("\n")[:-1]
-        return [Load(float(line.split()[0]), " refused " in line, " by-hand " in line, markers.find(line)) for line in lines]
+        return [Load(float(line.split()[0]), " refused " in line, " by-hand " in line, " restarted " in line, markers.find(line))
+                for line in lines]
+
+    def service_loads(self) -> list[ServiceLoad]:
+        return self.service.loads() if self.service else []
+
+    def active_in_service(self) -> frozenset:
+        return self.service.active() if self.service else frozenset()
+
+    def bad_changes(self) -> set:
+        """The bad markers that either daemon is running."""
+        return markers.bad(self.active() | self.active_in_service())
 
     def active(self):
         """The markers that the mail server is running."""

@@ -17,6 +17,8 @@ CLOSED = "closed"
 OPEN = "open"
 # For the others, see the script mail-server.
 BAD = [INVALID, "unloadable", "unhealthy", "hanging", "fatal", *LATE, CLOSED, OPEN]
+# It kills the service, if it is in the service's files. The mail server does not mind.
+TOXIC = "toxic"
 
 _PATTERN = re.compile(r"marker-([a-z]+)-(\d+)-([a-z]+)")
 
@@ -44,6 +46,15 @@ def find(text):
 
 def bad(markers):
     return {marker for marker in markers if marker.effect != GOOD}
+
+
+def can_pass(markers: frozenset) -> bool:
+    """Whether these files pass a trial, and so can become a snapshot."""
+    return all(marker.effect in (GOOD, *LATE) for marker in markers)
+
+
+def is_toxic(markers: frozenset) -> bool:
+    return any(marker.effect == TOXIC for marker in markers)
 
 
 def of_repository(markers, repository):

@@ -11,9 +11,9 @@ import time
 
 from history import OK
 
-from . import backups, markers
+from . import backups, markers, undos
 from .author import Author, Unavailable, need, path_of
-from .site import GUARDED, REVIEWER, WITH_DEFAULT_PLAN
+from .site import GUARDED, REVIEWER, WITH_DEFAULT_PLAN, WITH_SERVICE
 
 # Seconds.
 ROLLOUT_WAIT = 10
@@ -124,7 +124,11 @@ class Operator:
         self.author.with_git(has_syntax_error=True)
 
     def _fail(self):
-        need(self.author.change(self.rng.choice(markers.BAD)))
+        # The previous version has one health and one restart for all daemons of a node.
+        if self.subcluster in WITH_SERVICE and not self.site.is_upgrade and self.rng.random() < 0.35:
+            need(self.author.to_service(markers.TOXIC))
+        else:
+            need(self.author.change(self.rng.choice(markers.BAD)))
         if self.rng.random() < 0.8:
             self._await_rollout()
         self._meanwhile()
@@ -144,11 +148,14 @@ class Operator:
         way = self.rng.choice(["revert", "revert", "rollback", "fix", "retry"])
         if way == "revert":
             revision = self.author.get(self.path)["revision"]
-            body = {"expected_revision": revision, "message": "Undo the stopped changes", "undo": {"stop": stop["change"]}}
+            subject = undos.of_stop(next(self.site.numbers), stop["change"])
+            body = {"expected_revision": revision, "message": subject, "undo": {"stop": stop["change"]}}
             self._api(self._begin("undo"), "POST", f"{self.path}/commits", body)
         elif way == "rollback":
+            revision = stop["base"]["own"]["revision"]
+            subject = undos.of_rollback(next(self.site.numbers), self.subcluster, revision)
             with self.author.checkout() as (_, eccfg):
-                eccfg(self._begin("undo"), "rollback", "--yes", stop["base"]["own"]["revision"])
+                eccfg(self._begin("undo"), "rollback", "--yes", "--message", subject, revision)
         elif way == "fix":
             self.author.remove_bad_changes(retry=None)
         else:
@@ -206,8 +213,10 @@ class Operator:
     def _undo(self):
         change = need(self.rng.choice([self.author.with_eccfg, self.author.joint, self.author.secret])())
         self.rng.choice([self._meanwhile, self._await_rollout])()
+        revision = change.response["revision"]
+        subject = undos.of_revision(next(self.site.numbers), self.subcluster, revision)
         with self.author.checkout() as (_, eccfg):
-            eccfg(self._begin("undo"), "undo", "--yes", change.response["revision"])
+            eccfg(self._begin("undo"), "undo", "--yes", "--message", subject, revision)
 
     def _hold(self):
         name = self.rng.choice(self.nodes).name

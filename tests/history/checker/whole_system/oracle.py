@@ -1,8 +1,8 @@
 """Checks the requests and responses against the history that git clones, and against what the mail servers loaded.
 
-No rule depends on how fast anything is. A node may act on an old assignment at any time, so a rule that forbids
-something from some moment on looks only at the changes that were submitted after that moment. A rule has an exemption
-only where docs/rollouts.md or docs/nodes.md names a limit.
+No rule depends on how fast anything is, beyond the generous times below. A node may act on an old assignment at any
+time, so a rule that forbids something from some moment on looks only at the changes that were submitted after that
+moment. A rule has an exemption only where the manual names a limit.
 """
 
 import collections
@@ -12,12 +12,14 @@ import math
 import re
 import time
 from collections.abc import Iterator
+from typing import Union
 
 from history import REJECTED
 
-from . import markers
-from .mail_node import MailNode
-from .markers import CLOSED, GLOBAL, GOOD, INVALID, LATE, OPEN, Marker
+from . import daemons, markers, undos
+from .mail_node import Load, MailNode
+from .markers import CLOSED, GLOBAL, GOOD, INVALID, LATE, OPEN, TOXIC, Marker
+from .service import ServiceLoad
 from .site import BAKE, CONFIRM, DIRECT, PLAINTEXT, SUBCLUSTERS, WITH_DEFAULT_PLAN, WITH_WAVES
 from .transcript import Request, now
 
@@ -26,19 +28,29 @@ CLOCK_ERROR = 0.03
 UNDO = ("undo", "fix")
 # Seconds after which a rollout skips a watching node that has not fetched its release.
 FETCH_TIME = 15
+# Seconds that a report can be on its way, without a fault.
+REPORT_TIME = 10
+# Seconds until a node that reports has checked the health again. At rest it does so every 20.
+CHECK_TIME = 30
+# Seconds for a trial that fails and the revert, even if both restart a daemon.
+TRIAL_TIME = 40
 
 
 class Oracle:
     """Each rule yields its violations, and counts in `checked` the cases in which it could have found one."""
 
-    def __init__(self, site):
+    def __init__(self, site, histories):
         self.site = site
         self.transcript = site.transcript
-        self.histories = site.histories()
+        self.histories = histories
         self.checked = collections.Counter()
         self.changes = [request for request in self.transcript.requests if request.markers]
         self.change_of = {marker: change for change in self.changes for marker in change.markers}
         self.loads = {node: node.loads() for node in site.nodes}
+        self.service_loads = {node: [load for load in node.service_loads() if not load.is_stop] for node in site.nodes}
+        self.all_loads = {node: sorted(self.service_loads[node] + self.loads[node], key=lambda load: load.time)
+                          for node in site.nodes}
+        self.phases = {node: site.phases(node) for node in site.nodes}
         # The revision that has added each marker.
         self.added = {}
         for history in self.histories.values():
@@ -47,8 +59,12 @@ class Oracle:
         # When each node first loaded each of the transcript's markers, except for its own edits.
         self.arrivals = {node: {} for node in site.nodes}
         for node, arrivals in self.arrivals.items():
-            for load in reversed(self.loads[node]):
-                arrivals |= dict.fromkeys((load.markers - site.edits[node.name]) & self.change_of.keys(), load.time)
+            for load in reversed(self.all_loads[node]):
+                arrivals |= dict.fromkeys((_read(load) - site.edits[node.name]) & self.change_of.keys(), load.time)
+        self.stop_statuses = [status for status in self.transcript.acknowledged("rollout status") if status.response.get("stop")]
+        self.stops = [status.response["stop"] for status in self.stop_statuses]
+        # The results of `_selections`, by subject.
+        self._named = {}
         self.undos = {subcluster: self._undos(subcluster) for subcluster in SUBCLUSTERS}
         self.retries = {subcluster: self._retries(subcluster) for subcluster in SUBCLUSTERS}
 
@@ -59,6 +75,7 @@ class Oracle:
             self.canaries_go_first, self.one_mail_server_goes_first, self.only_evidence_stops_a_change,
             self.only_a_person_ends_a_stop, self.barriers_hold, self.failures_are_remembered,
             self.reverts_need_no_server_and_no_space, self.stable_changes_stay,
+            self.services_load_revisions, self.a_dead_daemon_admits_no_untested_files,
             self.node_statuses_are_true, self.waits_are_true, self.secrets_stay_secret,
         ]
         return [f"{rule.__name__.replace('_', ' ')}: {problem}" for rule in rules for problem in dict.fromkeys(rule())]
@@ -131,9 +148,23 @@ class Oracle:
             for number in range(2, len(history) + 1):
                 subject = history[number].subject
                 difference = history[number].markers ^ history[number - 1].markers
-                is_undo = subject.startswith(("Undo", "Roll back", "Remove the bad"))
-                if not is_undo and any(subject != f"Change {marker.number}" for marker in difference):
+                if subject.startswith("Undo"):
+                    results = [undos.result(history, number, named) for named in self._selections(subject)]
+                    # A stop from before a restore is not in the transcript, and its undo was checked then.
+                    is_right = not results or history[number].markers in results
+                    self.checked["undone revisions"] += bool(results)
+                elif subject.startswith("Fix"):
+                    named = undos.fixed_numbers(subject)
+                    is_right = all(marker.number in named and marker not in history[number].markers for marker in difference)
+                else:
+                    is_right = all(subject == f"Change {marker.number}" for marker in difference)
+                if not is_right:
                     yield f"revision {number} of {repository} ({subject}) changes {set(difference)}"
+
+    def _selections(self, subject: str) -> list[set[str]]:
+        if subject not in self._named:
+            self._named[subject] = list(undos.selections(subject, self.histories, self.stops))
+        return self._named[subject]
 
     def waiting_changes_wait(self):
         listed = self.transcript.acknowledged("changes")[-1].response["changes"]
@@ -169,18 +200,26 @@ class Oracle:
                         yield f"{change} took effect after {revocation}"
 
     def backups_are_consistent(self):
-        revisions = {revision.commit: revision for history in self.histories.values() for revision in history.values()}
+        """With a warning, the newest changes may be missing. See docs/backup.md."""
+        numbers = {revision.commit: number for history in self.histories.values() for number, revision in history.items()}
         for backup in self.transcript.acknowledged("backup"):
+            self.checked["backups"] += 1
             heads = backup.response["heads"]
+            warnings = json.dumps(backup.response["skipped"] or "")
+            found = {name: markers.find(head["markers"]) for name, head in heads.items()}
+            # A stopped member cannot know whether the cluster has committed the end of its log.
+            if "is not running" not in warnings and not all(head["commit"] in numbers for head in heads.values()):
+                yield f"{backup} has {heads}, which are not all in the history"
+            for subcluster in found.keys() & SUBCLUSTERS:
+                if torn := self._is_torn(found[subcluster] | found.get(GLOBAL, frozenset()), subcluster):
+                    yield f"{backup} has half of {torn}"
             if backup.response["skipped"]:
                 continue
-            self.checked["backups"] += 1
-            if not set(heads.values()) <= revisions.keys():
-                yield f"{backup} has {heads}, which are not all in the history"
-                continue
-            for subcluster, commit in heads.items():
-                if torn := self._is_torn(revisions[commit].markers | revisions[heads[GLOBAL]].markers, subcluster):
-                    yield f"{backup} has half of {torn}"
+            earlier = (change for change in self.changes if change.is_ok and not change.proposal and change.end < backup.start)
+            for marker in (marker for change in earlier for marker in change.markers):
+                commit = heads.get(marker.repository, {}).get("commit")
+                if numbers.get(commit, 0) < self.added.get(marker, 0):
+                    yield f"{backup} lacks {marker}, without a warning"
 
     # Rollouts
 
@@ -212,7 +251,7 @@ class Oracle:
 
     def _first_load(self, nodes, marker):
         """Unlike `arrivals`, this includes the node on which the change was made."""
-        return min((load.time for node in nodes for load in self.loads[node] if marker in load.markers), default=math.inf)
+        return min((load.time for node in nodes for load in self.all_loads[node] if marker in _read(load)), default=math.inf)
 
     def a_mail_server_confirms(self):
         """With or without waves, urgent or not: a change is stable only once a mail server has baked it."""
@@ -246,19 +285,44 @@ class Oracle:
                     return True
         return False
 
+    def _faults(self, node: MailNode, *commands: str) -> list[Request]:
+        return [fault for fault in self._possible(["node fault"], target=node.name) if fault.command in commands]
+
+    def _phases_between(self, node: MailNode, start: float, end: float) -> list[daemons.Phase]:
+        return [phase for phase in self.phases[node] if phase.start <= end + CLOCK_ERROR and phase.end >= start - CLOCK_ERROR]
+
+    def _was_service_down(self, node: MailNode, start: float, end: float) -> bool:
+        return any(phase.is_service_down for phase in self._phases_between(node, start, end))
+
+    def _last_known_change(self, node: MailNode, time: float) -> float:
+        """When the newest change was submitted that the node had loaded by this time. It has reported since."""
+        return max((self.change_of[marker].start for marker, arrival in self.arrivals[node].items() if arrival < time), default=0)
+
     def _may_seem_unhealthy(self, node, marker, end):
-        """Whether another change, or an earlier attempt at this one, may have made the node drop out of the count."""
+        """Whether another change, an outage or an earlier attempt at this one may have made the node drop out of the count."""
         start = self.change_of[marker].start
-        is_retried = _any_between(self.retries[node.subcluster], start, end)
         # Its recovery is certain to have been reported only when it has fetched a change after that.
-        fetched = [self.change_of[other].start for other, arrival in self.arrivals[node].items() if arrival < start]
-        since = max(fetched, default=0)
+        since = self._last_known_change(node, start)
         loads = [load for load in self.loads[node] if load.time <= end]
         for load, following in zip(loads, [*loads[1:], None]):
-            causes = markers.bad(load.markers) - (set() if is_retried else {marker})
-            if causes and (following is None or following.time >= since):
+            if markers.bad(load.markers) - {marker} and (following is None or following.time >= since):
                 return True
-        return False
+        phases = self._phases_between(node, since, end)
+        if any(phase.is_service_stopped or markers.bad(phase.service) - {marker} for phase in phases):
+            return True
+        retries = [retry for retry in self.retries[node.subcluster] if _any_between([retry], start, end)]
+        return marker.effect != GOOD and any(self._may_still_seem_ill(node, marker, retry) for retry in retries)
+
+    def _may_still_seem_ill(self, node: MailNode, marker: Marker, retry: Request) -> bool:
+        """Whether the node had failed with a change before its retry, and the leader may not have known of its recovery."""
+        failed = max((load.time for load in self.all_loads[node] if marker in _read(load) and load.time <= retry.end), default=None)
+        if failed is None:
+            return False
+        if _any_between(self.transcript.possible("server fault", "restore member"), failed - REPORT_TIME, retry.end):
+            return True
+        # `age` is rounded to seconds, and a member needs a moment to pass a report on to the leader.
+        return not any(row["running"] and marker not in shown and listing.start - row["age"] - 2 > failed
+                       for listing, row, shown in self._rows(node) if listing.end + 2 < retry.start)
 
     def _may_have_skipped_stable(self, node, start, end):
         """A node cannot stop a rollout unless the stable release has worked on it."""
@@ -267,13 +331,32 @@ class Oracle:
         after = [status for status in statuses if status.start > end]
         during = [status for status in statuses if status.end >= start and status.start <= end]
         edits = self.site.edits[node.name]
-        loaded = {load.markers - edits for load in self.loads[node] if load.time < end}
-        return any(self._stable(status) - edits not in loaded for status in before[-1:] + during + after[:1])
+        loaded = {load.markers - edits: load.time for load in reversed(self.loads[node]) if load.time < end}
+        # An outage can make the node reject a release that it has loaded.
+        outages = self._faults(node, "stop-service")
+        worked = {tree for tree, time in loaded.items() if not _any_between(outages, time, end)}
+        return any(self._stable(status) - edits not in worked for status in before[-1:] + during + after[:1])
+
+    def _may_have_failed(self, node: MailNode, marker: Marker, end: float) -> bool:
+        """Whether the node may have rejected a release with this change, or given up, while no other bad one was loaded."""
+        since = self._last_known_change(node, self.change_of[marker].start)
+        invalid = [change for other, change in self.change_of.items()
+                   if other.effect == INVALID and other.repository in (node.subcluster, GLOBAL)]
+        return (marker.effect != GOOD and self._first_load([node], marker) <= end
+                or _any_between(invalid + self._faults(node, "kill", "pause"), since, end))
+
+    def _edits(self, node: MailNode) -> list[Request]:
+        """When somebody has written to the working copy. A commit that fails leaves its file."""
+        return [request for request in self.transcript.requests
+                if request.kind in ("node commit", "conflicting edit", "discard edits") and request.target == node.name]
 
     def _may_prove_nothing(self, node: MailNode, marker: Marker, end: float) -> bool:
         start = self.change_of[marker].start
-        return (self._may_not_count(node, start, end) or self._may_seem_unhealthy(node, marker, end)
-                or self._may_have_skipped_stable(node, start, end))
+        loaded = self._first_load([node], marker)
+        # The wave of a node that is edited after its load takes in another mail server.
+        is_edited = loaded <= end and _any_between(self._edits(node), loaded - REPORT_TIME, end)
+        return (self._may_not_count(node, start, end) or self._may_seem_unhealthy(node, marker, end) or is_edited
+                or self._may_have_skipped_stable(node, start, end) and self._may_have_failed(node, marker, end))
 
     def _obstacles(self, node: MailNode) -> list[Request]:
         """The periods in which a node may be unable to try a release."""
@@ -298,6 +381,9 @@ class Oracle:
                     # After a retry, another node can be the first.
                     if (start < self.site.safe_defaults_since or self._was_hurried(marker, node, arrival)
                             or self._has_joined(node, marker, arrival) or _any_between(self.retries[subcluster], start, arrival)):
+                        continue
+                    # An edited first node stays beside its substitute when a commit replaces the release.
+                    if _any_between(self._edits(node), start - REPORT_TIME, start):
                         continue
                     earlier = [other for other in nodes if self.arrivals[other].get(marker, math.inf) < arrival
                                and not self._has_joined(other, marker, arrival)
@@ -324,8 +410,14 @@ class Oracle:
                 continue
             for failed in stop["nodes"]:
                 edits = self.site.edits[failed["node"]]
-                if all(load.markers - edits != release - edits for load in self.loads[nodes[failed["node"]]]):
+                node = nodes[failed["node"]]
+                if (all(load.markers - edits != release - edits for load in self.all_loads[node])
+                        and not self._may_have_given_up(node, min(change.start for change in changes), status.end)):
                     yield f"{failed['node']} stopped {stop['release']} without loading it: {failed['reason']}"
+
+    def _may_have_given_up(self, node: MailNode, start: float, end: float) -> bool:
+        """A release seems to have killed a service that stops during its trial. The node may then try no other."""
+        return _any_between(self._faults(node, "stop-service"), self._last_known_change(node, start), end)
 
     def canaries_go_first(self):
         for subcluster in WITH_WAVES:
@@ -353,8 +445,7 @@ class Oracle:
             name = seen.subcluster
             stop = seen.response["stop"]
             stopped = self._release(name, stop["release"]) - self._release(name, stop["base"])
-            is_shared = stop["release"][GLOBAL] != stop["base"][GLOBAL]
-            retries = [retry for retry in self.retries[name] if is_shared or retry.subcluster == name]
+            retries = [retry for retry in self.retries[name] if _is_shared(stop) or retry.subcluster == name]
             until = _first_start(retries, seen.start)
             # Other subclusters show the stop too. A retry there releases its change to `global`, but not the origin's own.
             first_seen = min(status.start for status in statuses if _is_same_stop(status.response.get("stop"), stop))
@@ -386,8 +477,7 @@ class Oracle:
             target = barrier.target if barrier.kind in ("hold", "revoke node") else None
             endings = self._possible(lifts[barrier.kind], barrier.subcluster, target)
             if barrier.kind == "pause":
-                # A pause ends with its rollout. After a stop, only these let a later change through.
-                endings += self.undos[barrier.subcluster] + self.retries[barrier.subcluster]
+                endings += self._other_ends_of_pause(barrier)
             until = _first_start(endings, barrier.start)
             self.checked[f"changes during a {barrier.kind.replace('revoke node', 'revocation')}"] += sum(
                 change.is_ok and change.subcluster == barrier.subcluster and barrier.end <= change.start < until
@@ -400,11 +490,48 @@ class Oracle:
                     start = self.change_of[marker].start
                     if start < self._last_chance(node, barrier) or arrival >= until:
                         continue
-                    # An administrator's pull needs no node key.
-                    is_requested = barrier.kind == "revoke node" and _any_between(
-                        self._possible(["pull", "pull now"], target=node.name), start, arrival)
+                    is_requested = barrier.kind == "revoke node" and self._was_pulled(node, start, arrival)
                     if not is_requested and not (barrier.kind == "freeze" and self._was_hurried(marker, node, arrival)):
                         yield f"{node.name} loaded {marker} at {arrival} despite {barrier}"
+
+    def _other_ends_of_pause(self, pause: Request) -> list[Request]:
+        """A pause ends when all of its changes are undone. A stop replaces it, and ends with an undo or a retry."""
+        name, status = pause.subcluster, pause.response["rollout"]
+        reverts = [undo for undo in self.undos[name] if undo.end >= pause.start]
+        if status["state"] != "paused":
+            return reverts + self.retries[name]
+        if pause.start < self.site.safe_defaults_since:
+            return reverts + [retry for retry in self.retries[name] if self._may_have_stopped(pause, retry.end)]
+        endings = [request for request in reverts + self.retries[name] if self._may_have_stopped(pause, request.end)]
+        paused = self._release(name, status["release"]) ^ self._release(name, status["stable"])
+        all_undone = max((_first_start([undo for undo in reverts if self._may_undo(undo, marker)], pause.start)
+                          for marker in paused), default=0)
+        return endings + [undo for undo in reverts if undo.start >= all_undone]
+
+    def _may_undo(self, undo: Request, marker: Marker) -> bool:
+        if not undo.is_ok or not undo.response.get("revision"):
+            return True
+        history = self.histories[marker.repository]
+        number = self._global_revision(undo) if marker.repository == GLOBAL else undo.response.get("revision")
+        if marker.repository not in (GLOBAL, undo.subcluster) or undo.response.get("subcluster") not in (None, undo.subcluster):
+            return True
+        return number in history and marker in history[number].markers ^ history[number - 1].markers
+
+    def _may_have_stopped(self, pause: Request, end: float) -> bool:
+        """Whether a paused rollout may have stopped by this time. No status need have shown a failure or an abort."""
+        name = pause.subcluster
+        shares_stops = self._may_have_pending_global(name, pause.start, end)
+        signs = [status for status in self.stop_statuses
+                 if status.subcluster == name or shares_stops and _is_shared(status.response["stop"])]
+        signs += self._possible(["abort"], None if shares_stops else name)
+        return bool(markers.bad(self._release(name, pause.response["rollout"]["release"]))) or _any_between(signs, pause.start, end)
+
+    def _was_pulled(self, node: MailNode, start: float, arrival: float) -> bool:
+        """An administrator's pull needs no node key. A daemon that is down loads its files later. See docs/security.md."""
+        pulls = self._possible(["pull", "pull now", "retry on node"], target=node.name)
+        return any(_any_between([pull], arrival - CLOCK_ERROR, arrival + CLOCK_ERROR) or "signal" in pull.response
+                   or any(phase.is_mail_down or phase.is_service_down for phase in self._phases_between(node, pull.start, pull.end))
+                   for pull in pulls if _any_between([pull], start, arrival))
 
     def _last_chance(self, node: MailNode, barrier: Request) -> float:
         """Until when a node may have fetched a change despite a barrier. A pause also holds what was already assigned."""
@@ -429,25 +556,71 @@ class Oracle:
                          or any(fault.start <= reverted and loaded <= fault.end for fault in isolations))
         return had_no_server and self._kills(node, loaded, loaded + 1) > 0
 
+    def _has_come_back(self, repository: str, tree: frozenset) -> bool:
+        """Whether an undo or a fix has taken back a revision with this half of a tree, and a later one has it again."""
+        history = self.histories[repository]
+        numbers = [number for number, revision in history.items() if revision.markers == tree]
+        for undo in range(numbers[0] + 1, numbers[-1] + 1) if numbers else ():
+            subject = history[undo].subject
+            undone = [number for named in self._selections(subject) for number in undos.selected(history, undo, named)]
+            undone += [self.added[marker] for marker in history[undo - 1].markers - history[undo].markers]
+            if any(min(undone, default=undo) <= number < undo for number in numbers):
+                return True
+        return False
+
+    def _may_have_forgotten(self, node: MailNode, tree: frozenset, end: float) -> bool:
+        """Whether a retry, or an undo of this very tree, may have cleared its failure."""
+        retries = self.retries[node.subcluster] + self._possible(["retry on node"], target=node.name)
+        if self.site.is_upgrade:
+            # In the previous version, an undo clears all failures.
+            retries += self.undos[node.subcluster]
+        # The retry may have come between the assignment and the first load.
+        since = min(self.change_of[marker].start if marker in self.change_of else 0 for marker in markers.bad(tree))
+        edits = self.site.edits[node.name]
+        halves = {name: markers.of_repository(tree, name) for name in (node.subcluster, GLOBAL)}
+        return _any_between(retries, since, end) or any(
+            self._has_come_back(name, half) or self._has_come_back(name, half - edits) for name, half in halves.items())
+
+    def _allowed_trials(self, node: MailNode, start: float, end: float) -> int:
+        """A trial is repeated once if it was interrupted, and once if the snapshots failed too. Edits make another tree."""
+        frozen = [fault for fault in self._faults(node, "pause") if fault.end - fault.start >= CONFIRM]
+        had_outage = _any_between(frozen + self._faults(node, "stop-service"), start, end)
+        edits = sum(_any_between([edit], start - REPORT_TIME, end) for edit in self._edits(node))
+        return 1 + bool(self._kills(node, start, end)) + had_outage + edits
+
+    def _harmful_loads(self, node: MailNode) -> Iterator[tuple]:
+        """Each time that the node gave a daemon files that it fails with, and whether it was certain to be healthy before."""
+        active = frozenset()
+        for previous, load in zip(self.loads[node], self.loads[node][1:]):
+            active = active if previous.is_refused else previous.markers
+            effects = {marker.effect for marker in markers.bad(load.markers)} - {TOXIC}
+            is_service_down = self._was_service_down(node, load.time - CONFIRM, load.time + 1)
+            is_same_trial = load.is_restart and load.markers == previous.markers
+            # A tree that has passed its trial is a snapshot, which the node tries after any other failure.
+            is_way_back = markers.can_pass(load.markers) and markers.bad(previous.markers)
+            # These show only in the probe or the bake time, which a trial does not reach while the service is down.
+            is_unnoticed = is_service_down and effects <= {*LATE, CLOSED, OPEN}
+            if effects and not (load.is_by_hand or is_same_trial or is_way_back or is_unnoticed):
+                yield "mail server", load, not markers.bad(active)
+        for previous, load in zip(self.service_loads[node], self.service_loads[node][1:]):
+            is_same_trial = load.is_restart and load.markers == previous.markers
+            if markers.is_toxic(load.installed) and not (load.is_refused or load.is_by_hand or is_same_trial):
+                # The node may not have seen a recent recovery yet.
+                yield "service", load, not self._was_service_down(node, load.time - CONFIRM, load.time - 2 * CLOCK_ERROR)
+
     def failures_are_remembered(self):
-        """A healthy mail server gets a bad tree once, or twice if the first trial was interrupted."""
+        """A tree that has failed on a healthy daemon is not loaded there again, whatever has run in between."""
         for node in self.site.nodes:
-            on_node = self._possible(["retry on node"], target=node.name)
-            retries = self.retries[node.subcluster] + self.undos[node.subcluster] + on_node
-            loads = self._recent_loads(node)
             trials = collections.defaultdict(list)
-            for previous, load in zip(loads, loads[1:]):
-                causes = markers.bad(load.markers)
-                if not causes or markers.bad(previous.markers) or load.is_by_hand:
+            for daemon, load, was_healthy in self._harmful_loads(node):
+                times = trials[daemon, load.markers]
+                if load.time <= self.transcript.start or not (times or was_healthy):
                     continue
                 self.checked["failed loads"] += 1
-                times = trials[load.markers]
                 times.append(load.time)
-                # The retry may have come between the assignment and the first load.
-                since = min(self.change_of[marker].start if marker in self.change_of else 0 for marker in causes)
-                allowed = 2 if self._kills(node, times[0], load.time) else 1
-                if len(times) > allowed and not _any_between(retries, since, load.time):
-                    yield f"{node.name} loaded {causes} again at {load.time}"
+                is_too_often = len(times) > self._allowed_trials(node, times[0], load.time)
+                if is_too_often and not self._may_have_forgotten(node, load.markers, load.time):
+                    yield f"the {daemon} of {node.name} loaded {markers.bad(load.markers)} again at {load.time}"
 
     def reverts_need_no_server_and_no_space(self):
         nodes = {node.name: node for node in self.site.nodes}
@@ -468,9 +641,11 @@ class Oracle:
             edits = self.site.edits[node.name]
             statuses = [(status.end, self._stable(status) - edits) for status in self._statuses(node.subcluster)]
             first_run = {}
+            running_since = 0
             for previous, load in zip(self.loads[node], self.loads[node][1:]):
                 before, after = previous.markers - edits, load.markers - edits
                 first_run.setdefault(before, previous.time)
+                since, running_since = running_since, running_since if after == before else load.time
                 lost = (before - after) & lasting
                 if not lost or load.time <= self.transcript.start:
                     continue
@@ -478,38 +653,106 @@ class Oracle:
                 fetched = max((self.change_of[marker].start for marker in before & self.change_of.keys()), default=0)
                 if after not in first_run and any(time < fetched and lost & stable for time, stable in statuses):
                     yield f"{node.name} loaded a new tree without {set(lost)} at {load.time}"
-                # Two interrupted trials reject a tree, and a retry shows that it may have been withdrawn.
+                # Two interrupted trials reject a tree. While the service is down, the node tries all of its snapshots.
                 is_excused = (self._kills(node, first_run[before], load.time) >= 2
                               or self._had_outage_in_trial(node, first_run[before], load.time)
                               or self._was_killed_in_trial_without_server(node, first_run[before], load.time)
-                              or _any_between(self.retries[node.subcluster], first_run[before], load.time))
+                              or _any_between(self._faults(node, "stop-service"), first_run[before] - CONFIRM, load.time)
+                              or self._was_service_down(node, load.time - CONFIRM, load.time)
+                              or self._may_follow_ended_stop(node, lost, since, load.time))
                 was_stable = any(time < load.time and stable == before for time, stable in statuses)
                 if was_stable and before <= lasting and not is_excused:
                     yield f"{node.name} left a stable release that works at {load.time}, and lost {set(lost)}"
 
+    def _may_follow_ended_stop(self, node: MailNode, lost: frozenset, loaded: float, left: float) -> bool:
+        """Whether these changes were stopped and retried while the node ran them. It may act on the stop only afterward."""
+        retries = [retry for retry in self.retries[node.subcluster] if _any_between([retry], loaded, left)]
+        for status in self.stop_statuses:
+            stop = status.response["stop"]
+            stopped = self._release(stop["subcluster"], stop["release"]) - self._release(stop["subcluster"], stop["base"])
+            if lost & stopped and _any_between(retries, status.start, left):
+                return True
+        return False
+
+    # Services
+
+    def services_load_revisions(self) -> Iterator[str]:
+        """A service's files are installed one by one, so only a person's start can meet a mixture."""
+        for node in self.site.nodes:
+            revisions = {revision.markers & self.site.service_markers for revision in self.histories[node.subcluster].values()}
+            self.checked["stopped services"] += len(self._faults(node, "stop-service"))
+            for load in self.service_loads[node]:
+                if load.time <= self.transcript.start or load.is_by_hand or load.is_refused:
+                    continue
+                self.checked["loads of a service"] += 1
+                self.checked["killed services"] += markers.is_toxic(load.installed)
+                if load.installed not in revisions:
+                    yield f"the service of {node.name} loaded files at {load.time} that are no revision"
+                if any(marker.effect == INVALID for marker in load.installed):
+                    yield f"the service of {node.name} loaded files at {load.time} that the node's check rejects"
+
+    def a_dead_daemon_admits_no_untested_files(self) -> Iterator[str]:
+        """The other daemon may run a new release for one trial. Until that ends, the dead one is not started."""
+        last = max(request.start for request in self.transcript.requests)
+        for node in self.site.nodes:
+            if not node.service:
+                continue
+            down = [phase for phase in self.phases[node] if phase.is_mail_down != phase.is_service_down]
+            self.checked["changes while a daemon is down"] += sum(
+                any(phase.start < change.end < phase.end for phase in down)
+                for change in self.changes if change.is_ok and change.subcluster == node.subcluster)
+            halts = self._faults(node, "kill", "pause")
+            for period in daemons.untested_periods(self.phases[node]):
+                start, end = period.start, min(period.end, last)
+                halted = sum(max(0, min(end, halt.end) - max(start, halt.start)) for halt in halts)
+                if (start > self.transcript.start and end - start - halted > TRIAL_TIME
+                        and not self._may_not_count(node, start - 1, end, ["hold"])):
+                    yield f"one daemon of {node.name} was down, and the other ran untested files from {start} to {end}"
+
     # Statuses
 
+    def _rows(self, node: MailNode) -> Iterator[tuple[Request, dict, frozenset]]:
+        """Each listing that shows a known release for the node, with its row and the markers of that release."""
+        for listing in self.transcript.acknowledged("node status"):
+            for row in listing.response:
+                if row["node"] == node.name and row["revision"] and row[GLOBAL]["revision"]:
+                    yield listing, row, self._release(node.subcluster, {"own": row, GLOBAL: row[GLOBAL]})
+
+    def _may_seem_healthy(self, node: MailNode) -> dict[frozenset, list[daemons.Period]]:
+        """When a node could report each tree as running. It learns of a failure only with its next check."""
+        periods = collections.defaultdict(list)
+        for phase, following in zip(self.phases[node], [*self.phases[node][1:], None]):
+            if phase.can_pass:
+                end = phase.end + CHECK_TIME * bool(following and following.is_service_stopped)
+                if markers.bad(phase.mail):
+                    end = min(end, phase.start + CHECK_TIME)
+                periods[phase.mail].append(daemons.Period(phase.start, end))
+        return periods
+
     def node_statuses_are_true(self):
-        """A report can be late, but what it says must have been true."""
-        nodes = {node.name: node for node in self.site.nodes}
-        healthy_since = {}
-        for node in self.site.nodes:
-            for load in reversed(self.loads[node]):
-                if all(marker.effect in (GOOD, *LATE) for marker in load.markers):
-                    healthy_since[node.name, load.markers - self.site.edits[node.name]] = load.time
+        """What a row says must have been true when the node sent its report, whose age the row shows."""
         for listing in self.transcript.acknowledged("node status"):
             if len({row["node"] for row in listing.response}) < len(listing.response):
                 yield f"{listing} has a node twice"
-            for row in listing.response:
-                is_known = row["revision"] and row[GLOBAL]["revision"]
-                if not is_known or not (row["running"] or row["state"] == "ok"):
+        for node in self.site.nodes:
+            healthy = self._may_seem_healthy(node)
+            delays = self.transcript.possible("server fault") + self._faults(node, "pause", "isolate")
+            for listing, row, shown in self._rows(node):
+                if not (row["running"] or row["state"] == "ok"):
                     continue
                 self.checked["node statuses"] += 1
-                name = row["node"]
-                shown = self._release(nodes[name].subcluster, {"own": row, GLOBAL: row[GLOBAL]})
-                if healthy_since.get((name, shown - self.site.edits[name]), math.inf) > listing.end:
-                    yield (f"{name} was shown running revision {row['revision']} with global {row[GLOBAL]['revision']} "
-                           "before its mail server was healthy with that")
+                periods = [period for period in healthy[shown - self.site.edits[node.name]] if period.start <= listing.end]
+                what = f"{node.name} was shown running revision {row['revision']} with global {row[GLOBAL]['revision']}"
+                if not periods:
+                    yield f"{what} before its daemons were healthy with that"
+                    continue
+                sent = listing.start - row["age"] - REPORT_TIME
+                if periods[-1].end >= sent:
+                    continue
+                # A report waits in the network or in a paused process until the fault ends.
+                held_up = [fault.start - REPORT_TIME for fault in delays if _any_between([fault], sent, listing.end)]
+                if (ended := max(period.end for period in periods)) < min([sent, *held_up]):
+                    yield f"{what} by a report from long after {ended}, when that had ceased to be true"
 
     def waits_are_true(self):
         """When `eccfg rollout wait` succeeds, the nodes have loaded the change."""
@@ -519,7 +762,7 @@ class Oracle:
             [marker] = history[int(wait.target)].markers - history[int(wait.target) - 1].markers
             printed = wait.response["stderr"]
             nodes = self.site.nodes_of(wait.subcluster)
-            late = [node for node in nodes if self.arrivals[node].get(marker, math.inf) > wait.end]
+            late = [node for node in nodes if not self._has_loaded(node, marker, wait.end)]
             # It only warns about an unreachable member, and leaves the nodes that report there out of its count.
             if "warning: no response from" in printed:
                 counted = int(re.search(r"is complete \((\d+) of", printed)[1])
@@ -528,6 +771,11 @@ class Oracle:
             for node in late:
                 if not self._may_not_count(node, self.change_of[marker].start, wait.end):
                     yield f"{wait} succeeded before {node.name} had loaded {marker}: {printed}"
+
+    def _has_loaded(self, node: MailNode, marker: Marker, time: float) -> bool:
+        is_read_by_service = marker in self.site.service_markers
+        return any(phase.start <= time and marker in phase.mail and (marker in phase.service or not is_read_by_service)
+                   for phase in self.phases[node])
 
     def secrets_stay_secret(self):
         for request in self.transcript.requests:
@@ -539,6 +787,15 @@ class Oracle:
         for file in [*self.site.directory.glob("*.log"), *self.site.backups.values()]:
             if PLAINTEXT.encode() in file.read_bytes():
                 yield f"{file.name} has a secret"
+
+
+def _read(load: Union[Load, ServiceLoad]) -> frozenset:
+    """The markers that a daemon has read."""
+    return load.installed if isinstance(load, ServiceLoad) else load.markers
+
+
+def _is_shared(stop: dict) -> bool:
+    return stop["release"][GLOBAL] != stop["base"][GLOBAL]
 
 
 def _due(change):

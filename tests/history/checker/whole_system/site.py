@@ -2,6 +2,7 @@
 
 import base64
 import collections
+import functools
 import itertools
 import json
 import shutil
@@ -14,7 +15,7 @@ from connection import NoResponse
 from history import OK, REJECTED, UNKNOWN
 from member import PORT
 
-from . import markers
+from . import daemons, markers, service
 from .mail_node import MailNode
 from .markers import GLOBAL
 from .transcript import Transcript
@@ -26,6 +27,9 @@ WITH_DEFAULT_PLAN = "staging"
 DIRECT = "edge"
 ON_TIMERS = ["east2", "west0", "staging2", "edge1"]
 WITHOUT_RESTART_COMMAND = ["east1", "west0", "staging1", "edge0"]
+# All their nodes have a service beside the mail server, so that a change that kills it is bad on each of them.
+WITH_SERVICE = ["west", "edge"]
+WITHOUT_SERVICE_RESTART = ["west0", "edge1"]
 # Seconds.
 BAKE = 1
 COMMAND_TIMEOUT = 90
@@ -63,12 +67,26 @@ class Site:
         self.is_calm = False
         # From when the servers apply the rules of cluster format 2. An upgrade reaches that only at its end.
         self.safe_defaults_since = 0
+        # Whether some of the programs may be those of the previous version.
+        self.is_upgrade = False
+        # The markers in the files of services. The mail server reads them too, so that its load identifies the release.
+        self.service_markers = set()
+        self.last_histories = None
         self.nodes = []
         for subcluster, count in SUBCLUSTERS.items():
             for name in (f"{subcluster}{index}" for index in range(count)):
                 is_watching = name not in ON_TIMERS
                 can_restart = name not in WITHOUT_RESTART_COMMAND
                 self.nodes.append(MailNode(len(self.nodes), name, subcluster, is_watching, can_restart, cluster))
+        for node in self.nodes:
+            if node.subcluster in WITH_SERVICE:
+                await_start = functools.partial(daemons.await_tested_files, self, node)
+                node.add_service(node.name not in WITHOUT_SERVICE_RESTART, await_start)
+
+    def __getstate__(self) -> dict:
+        """What tests/history/recheck needs."""
+        state = {name: value for name, value in vars(self).items() if name not in ("cluster", "members", "numbers")}
+        return state | {"backups": {member.name: file for member, file in self.backups.items()}}
 
     def create(self, further_settings=""):
         first = self.members[0]
@@ -78,6 +96,8 @@ class Site:
             # A node does not return to nothing but samples, so it would have nothing to revert to.
             change = {"action": "write", "path": "default/common.conf", "content": "# The site's own file.\n"}
             body = {"expected_revision": 1, "message": "Add the site's files", "changes": [change]}
+            if subcluster in WITH_SERVICE:
+                body["changes"].append(change | {"path": f"default/{service.FIRST_FILE}", "content": service.FIRST_CONTENT})
             require(self.api(self.begin("setup"), first, "POST", f"/subclusters/{subcluster}/commits", body))
         name, password = REVIEWER
         account = {"name": name, "role": "administrator", "password": password}
@@ -94,6 +114,10 @@ class Site:
         server = server_arguments(self.members[node.number % len(self.members)])
         names = ["--clustername", node.subcluster, "--node-name", node.name]
         require(self.on_node(self.begin("setup"), node, "bootstrap", *names, *server))
+        if node.service:
+            node.service.set_up()
+            require(self.on_node(self.begin("setup"), node, "adopt", service.NAME))
+            require(self.on_node(self.begin("setup"), node, "pull"))
         node.heal()
 
     def log_in(self):
@@ -112,6 +136,9 @@ class Site:
 
     def nodes_of(self, subcluster):
         return [node for node in self.nodes if node.subcluster == subcluster]
+
+    def phases(self, node: MailNode) -> list[daemons.Phase]:
+        return daemons.phases(node, self.edits[node.name], frozenset(self.service_markers))
 
     def begin(self, *args, **details):
         return self.transcript.begin(*args, **details)
@@ -165,6 +192,7 @@ class Site:
             shutil.rmtree(clone, ignore_errors=True)
             git("clone", "--bare", self.url(self.members[0], repository), clone, check=True)
             histories[repository] = markers.parse_log(git("-C", clone, *markers.LOG_ARGUMENTS, check=True).stdout)
+        self.last_histories = histories
         return histories
 
 

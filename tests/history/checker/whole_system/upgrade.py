@@ -19,6 +19,7 @@ class RollingUpgrade:
         self.stopping = stopping
         self.report = report
         site.safe_defaults_since = math.inf
+        site.is_upgrade = True
         first, *middle, last = site.members
         early = site.nodes[::2]
         self.stages = [
