@@ -75,6 +75,8 @@ class MailNode:
     def add_service(self, can_restart: bool, await_start: Callable[[], None]) -> None:
         self.service = Service(self.root, self.tree, can_restart)
         self._await_start = await_start
+        # A node with a service and without Momentum's console does not look for listeners in Momentum's files.
+        self.environment["ECCFG_LISTENERS"] = f"echo 0.0.0.0:{smtp.PORT}"
         if not can_restart:
             threading.Thread(target=self._start_service_by_hand, daemon=True).start()
 
