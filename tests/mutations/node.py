@@ -6,6 +6,9 @@ WITH_RESTART = "--test node_search one_change_with_a_restart_command"
 MANUAL = "--test node_search one_change_without_a_restart_command"
 SEVERAL = "--test node_search several_changes"
 FIRST_CONTACT = "--test node_search first_contact"
+WAVES = "--test node_search waves_the_probe"
+UNDO = "--test node_search undo_of_another_change"
+TWO_DAEMONS = "--test node_search two_daemons"
 
 MUTATIONS = {
     # The node keeps only the release before the current one, so two late failures in a row leave no way back.
@@ -36,9 +39,9 @@ MUTATIONS = {
     # Every outage reverts the files, however long they have worked.
     "always-revert": Mutation(
         WITH_RESTART,
-        "node/decide.rs",
-        "Phase::Watching { .. } if self.health",
-        "Phase::Watching { .. } | Phase::Idle if self.health",
+        "node/run.rs",
+        "if self.memory.is_watching() && !self.mode.only_records {",
+        "if self.memory.is_settled() && !self.mode.only_records {",
     ),
     # A trial rejects files although the mail server was already unhealthy.
     "blame-always": Mutation(
@@ -119,4 +122,33 @@ MUTATIONS = {
         "Self { snapshots, phase: Phase::Idle,",
         "Self { snapshots: snapshots[..0].to_vec(), phase: Phase::Idle,",
     ),
+    # Any new release counts as a return to the stable one, so the probe never reverts.
+    "never-probed": Mutation(
+        WAVES, "node/load.rs", "if is_leaving && tree.release == memory.assignment.stable {", "if !is_leaving {"
+    ),
+    # A node tries the candidate of a wave before the servers know that it has fetched it.
+    "no-report-of-fetch": Mutation(
+        WAVES, "node/run.rs", "run.needs_poll = fetched.assignment.is_in_wave;", "run.needs_poll = false;"
+    ),
+    # A dead mail server is not restarted for a snapshot.
+    "snapshot-needs-no-restart": Mutation(
+        WITH_RESTART,
+        "node/load.rs",
+        "let is_worth_it = !loading.trial.is_new || loading.was_failing.contains(&daemon);",
+        "let is_worth_it = loading.trial.is_new;",
+    ),
+    # The working daemons load a new release first, and keep it once the dead one has failed.
+    "dead-daemon-goes-last": Mutation(
+        TWO_DAEMONS, "node/load.rs", "for group in [failing, working] {", "for group in [working, failing] {"
+    ),
+    # The files for a dead service stay where the mail server would read them.
+    "files-stay-for-dead-service": Mutation(
+        TWO_DAEMONS, "node/trial.rs", "None if is_dead && !result.is_live_in_use =>", "None if is_dead =>"
+    ),
+    # An undo of anything clears all failures.
+    "undo-forgets-all": Mutation(
+        UNDO, "node/memory.rs", "!has_change(strike.tree) || strike.tree.position() > first_working", "false"
+    ),
+    # An outage rejects good files until a retry.
+    "outage-is-blamed": Mutation(WITH_RESTART, "node/decide.rs", "        self.excuse_outage();\n", ""),
 }

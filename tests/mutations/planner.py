@@ -125,8 +125,8 @@ MUTATIONS = {
     "retry-keeps-failures": Mutation(
         search("waves"),
         "rollout/stops.rs",
-        "if !released.is_empty() && state.stops.is_empty() {",
-        "if false {",
+        "if release(state, |change| retried.contains(&change.id)) {",
+        "if release(state, |change| retried.contains(&change.id)) && false {",
     ),
     # A rollout waits forever for a node that has died.
     "no-deadline": Mutation(

@@ -97,7 +97,7 @@ pub struct Assignment {
     /// The node's releases that are from a history which the servers have lost. It may leave them unless it is held.
     #[serde(default, skip_serializing_if = "is_default")]
     pub lost: Vec<ReleaseId>,
-    /// Counts the retries, undos and ends of stops. When it changes, the node forgets its failures.
+    /// Counts the retries. When it changes, the node forgets all its failures.
     #[serde(default, skip_serializing_if = "is_default")]
     pub retries: u32,
     /// How long the mail server has to stay healthy before the node confirms a release, in seconds.
@@ -105,6 +105,9 @@ pub struct Assignment {
     /// Whether `release` is the candidate of a rollout in waves, so that the SMTP probe goes on after the load.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_in_wave: bool,
+    /// Whether `release` restores files that were stable, and takes back the revisions since.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_restored: bool,
     /// Whether the node may restart its mail server for an option that a reload does not apply.
     #[serde(default, skip_serializing_if = "is_default")]
     pub may_restart: bool,
@@ -154,6 +157,22 @@ pub struct WithdrawnRevisions {
     pub own: Vec<RevisionRange>,
     /// The revisions of `global`.
     pub global: Vec<RevisionRange>,
+}
+
+impl WithdrawnRevisions {
+    /// The ranges that were taken back since `before`, each with a name for [`Release::half`]. A stop is not among them.
+    pub fn undone_since(&self, before: &Self) -> Vec<(&'static str, RevisionRange)> {
+        let mut undone = Vec::new();
+        for (name, ranges, known) in
+            [("", &self.own, &before.own), (GLOBAL, &self.global, &before.global)]
+        {
+            let new = ranges
+                .iter()
+                .filter(|range| range.last != RevisionRange::OPEN_END && !known.contains(range));
+            undone.extend(new.map(|range| (name, *range)));
+        }
+        undone
+    }
 }
 
 /// Consecutive revisions of one subcluster.
@@ -215,6 +234,9 @@ pub struct AgentReport {
     /// is a new one. On a node that has not tried the stable release, its earlier configuration takes that place.
     #[serde(default, skip_serializing_if = "is_default")]
     pub stable_works: bool,
+    /// Whether somebody has edited the files since `loaded` was loaded, so that the health may be that of other files.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_edited: bool,
     /// Whether updates reload a mail server.
     pub has_mail_server: bool,
     /// Whether updates reload Momentum's cluster manager instead. `loaded` and `health` then describe that.
@@ -257,6 +279,7 @@ impl AgentReport {
             health: NodeHealth::Healthy,
             healthy_for: 0,
             stable_works: true,
+            is_edited: false,
             has_mail_server: true,
             is_manager: false,
             updates: UpdateMethod::Watch,

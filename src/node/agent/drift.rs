@@ -57,14 +57,18 @@ pub fn record_installed_edits(context: Context<'_>, output: &[u8]) {
     }
 }
 
+/// The summary that [`record_installed_edits`] has stored.
+pub fn installed_edits(working_copy: &WorkingCopy) -> Option<String> {
+    fs::read_to_string(working_copy.paths.state.join(INSTALLED_FILE)).ok()
+}
+
 /// Summarizes the changed paths in the working copy and among the installed copies.
 pub fn local_edits(
     context: Context<'_>,
     working_copy: &WorkingCopy,
     record: &AgentState,
 ) -> Result<Option<String>, Error> {
-    let installed = fs::read_to_string(working_copy.paths.state.join(INSTALLED_FILE)).ok();
-    Ok(match (working_copy_edits(context, working_copy, record)?, installed) {
+    Ok(match (working_copy_edits(context, working_copy, record)?, installed_edits(working_copy)) {
         (Some(edited), Some(installed)) => Some(format!("{edited}, {installed}")),
         (edited, installed) => edited.or(installed),
     })

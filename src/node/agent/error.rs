@@ -7,6 +7,7 @@ use ecconfigd_api::NodeFailure;
 use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::system_error::explain;
 use ecconfigd_client as client;
+use ecconfigd_fleet::node::FailingEdits;
 use ecconfigd_momentum::Address;
 use ecconfigd_worktree::{self as worktree, TreeRejection};
 
@@ -134,6 +135,12 @@ impl Error {
         ];
         // Compares text: libgit2 keeps errno only as its strerror(3) text.
         is_local && causes.iter().any(|cause| message.contains(cause))
+    }
+}
+
+impl From<FailingEdits> for Error {
+    fn from(FailingEdits(failure): FailingEdits) -> Self {
+        Self::FailingEdits(failure)
     }
 }
 

@@ -74,8 +74,8 @@ pub enum AgentEvent<'a> {
     UnrecognizedReloadAnswer(&'a str),
     /// The command that synchronizes the owners of DuraVIP addresses has failed after a reload.
     DuravipNotAnnounced(&'a NodeFailure),
-    /// The mail server is about to be restarted.
-    Restarting,
+    /// This service, or else the mail server, is about to be restarted.
+    Restarting(Option<&'a str>),
     /// A change takes effect only after a restart of the mail server.
     RestartNeeded { reason: &'a str },
     /// It could not be determined whether a change needs a restart.

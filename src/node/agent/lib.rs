@@ -6,7 +6,7 @@
 //! | `context`, `event`, `error` | what the agent needs from the program that runs it, and what it reports back |
 //! | `pull`, `preview`, `watch` | one update, its dry run, and an update for each new revision |
 //! | `heads`, `assignment`, `secrets` | poll the server, and fetch a release |
-//! | `update`, `checkout`, `run`, `lock` | carry out an update |
+//! | `update`, `reconcile`, `checkout`, `run`, `lock` | carry out an update |
 //! | `monitor` | check the mail server between updates, and revert without a server |
 //! | `mail_server`, `probe` | check the files, have them loaded, and test the result |
 //! | `report`, `drift`, `rejection`, `redaction` | what the node reports, without its secrets |
@@ -33,6 +33,7 @@ mod node;
 mod preview;
 mod probe;
 mod pull;
+mod reconcile;
 mod redaction;
 mod rejection;
 mod report;

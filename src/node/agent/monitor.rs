@@ -4,12 +4,13 @@
 
 use std::time::Duration;
 
-use ecconfigd_api::{NodeFailure, NodeHealth, UpdateMethod};
-use ecconfigd_fleet::node::NodeMemory;
+use ecconfigd_api::{NodeHealth, UpdateMethod};
+use ecconfigd_fleet::node::{HealthCheck, NodeMemory};
 use ecconfigd_worktree::WorkingCopyLock;
 
 use crate::assignment::checked_out;
-use crate::mail_server::confirm::{MailServer, health_age};
+use crate::mail_server::daemons::Daemons;
+use crate::mail_server::health::health_age;
 use crate::mail_server::reload;
 use crate::node::moment;
 use crate::probe::{own_rules, verify_again};
@@ -18,64 +19,36 @@ use crate::state::AgentState;
 use crate::update::{Update, UpdateMode, UpdateResult};
 use crate::{Context, Error, lock, run};
 
-/// The result of one health check, and of the SMTP probe if that goes on after the trial.
-pub enum HealthCheck {
-    /// Also the result on a node without a mail server.
-    Passed,
-    /// The mail server is down or does not serve mail. It may be restarting, and so has the `confirm` time.
-    Failed(Box<NodeFailure>),
-    /// A check of the probe that passed before the release no longer does, and no restart explains that.
-    ProbeFailed(Box<NodeFailure>),
+/// Runs the health check and then the probe.
+pub fn check_all(context: Context<'_>, state: &AgentState) -> HealthCheck {
+    check_daemons(context).and_then(|| repeat_probe(context, state).unwrap_or(HealthCheck::Passed))
 }
 
-impl HealthCheck {
-    /// Runs the health check and then the probe.
-    pub fn run(context: Context<'_>, state: &AgentState) -> Self {
-        Self::without_probe(context)
-            .and_then(|| Self::of_probe(context, state).unwrap_or(Self::Passed))
-    }
+fn check_daemons(context: Context<'_>) -> HealthCheck {
+    // The run reports an invalid `environment` file.
+    let daemons =
+        Daemons::of(context).ok().filter(|_| reload::is_enabled(context).unwrap_or(false));
+    daemons.map_or(HealthCheck::Passed, |daemons| daemons.check_health())
+}
 
-    /// Runs the `next` check if this one has passed.
-    pub fn and_then(self, next: impl FnOnce() -> Self) -> Self {
-        if matches!(self, Self::Passed) { next() } else { self }
+/// Repeats the SMTP checks that passed before the candidate of a wave. `None` unless they now fail.
+fn repeat_probe(context: Context<'_>, state: &AgentState) -> Option<HealthCheck> {
+    let mut baseline = state.guarded_checks()?.clone();
+    // An edit of `ECCFG_PROBE` must not wait for the next update.
+    baseline.follow_rules(&own_rules(context, state.memory.as_ref()?.assignment()).ok()??);
+    match verify_again(context, &baseline) {
+        HealthCheck::Passed => None,
+        // The site's own probe command also fails while the mail server is down.
+        failed => Some(check_daemons(context).and_then(|| failed)),
     }
+}
 
-    fn without_probe(context: Context<'_>) -> Self {
-        // The run reports an invalid `environment` file.
-        let mail_server = MailServer::of(context).ok().flatten();
-        let mail_server = mail_server.filter(|_| reload::is_enabled(context).unwrap_or(false));
-        match mail_server.map(|mail_server| mail_server.check_health()) {
-            Some(Err(failure)) => Self::Failed(failure),
-            _ => Self::Passed,
-        }
-    }
-
-    /// Repeats the SMTP checks that passed before the candidate of a wave. `None` unless they now fail.
-    fn of_probe(context: Context<'_>, state: &AgentState) -> Option<Self> {
-        let memory = state.memory.as_ref()?;
-        let mut baseline = state.probe_guard.as_deref()?.clone();
-        if !memory.is_watching() || !memory.assignment().is_in_wave {
-            return None;
-        }
-        // An edit of `ECCFG_PROBE` must not wait for the next update.
-        baseline.follow_rules(&own_rules(context, memory.assignment()).ok()??);
-        match verify_again(context, &baseline) {
-            Self::Passed => None,
-            // The site's own probe command also fails while the mail server is down.
-            failed => Some(Self::without_probe(context).and_then(|| failed)),
-        }
-    }
-
-    /// Whether recording this result would leave `state` as it is.
-    pub fn changes_nothing(&self, state: &AgentState) -> bool {
-        let mut after = state.memory.clone();
-        if let Some(memory) = &mut after {
-            memory.record_health(matches!(self, Self::Passed), moment::since_boot());
-        }
-        after == state.memory
-            && state.boot == moment::boot()
-            && !matches!(self, Self::ProbeFailed(_))
-    }
+/// Whether recording this result would change `state`.
+pub fn is_news(check: &HealthCheck, state: &AgentState) -> bool {
+    let has_passed = matches!(check, HealthCheck::Passed);
+    state.memory.as_ref().is_some_and(|memory| memory.is_news(has_passed, moment::since_boot()))
+        || state.boot != moment::boot()
+        || matches!(check, HealthCheck::ProbeFailed(_))
 }
 
 /// A reason for a run without a server.
@@ -85,27 +58,35 @@ pub struct Finding {
     memory: NodeMemory,
 }
 
-/// Runs the health check if one is due. Returns a finding if its result is news, or a revert is unfinished.
+/// The time until the next health check. `None` on a node that has none.
+pub fn until_health_check(context: Context<'_>) -> Option<Duration> {
+    let memory = monitored_state(context)?.memory?;
+    Some(memory.until_check(health_age(context).unwrap_or(Duration::MAX), moment::since_boot()))
+}
+
+/// Runs the health check. Returns a finding if its result is news, or a revert is unfinished.
 pub fn check_health(context: Context<'_>) -> Option<Finding> {
     let state = monitored_state(context)?;
     let memory = state.memory.clone()?;
-    if !memory.is_check_due(health_age(context).unwrap_or(Duration::MAX), moment::since_boot()) {
-        return None;
-    }
     // While the mail server is healthy, the probe has its own thread. A recovery has to pass both, because a mail
     // server can respond to the health check while its ports are closed.
     let check = match memory.health() {
-        NodeHealth::Healthy => HealthCheck::without_probe(context),
-        _ => HealthCheck::run(context, &state),
+        NodeHealth::Healthy => check_daemons(context),
+        _ => check_all(context, &state),
     };
-    (!check.changes_nothing(&state) || memory.is_reverting()).then_some(Finding { check, memory })
+    (is_news(&check, &state) || memory.is_reverting()).then_some(Finding { check, memory })
 }
 
 /// Whether a trial was interrupted, and has left the mail server healthy.
 pub fn can_resume_trial(context: Context<'_>) -> bool {
     let memory = monitored_state(context).and_then(|state| state.memory);
     memory.is_some_and(|memory| memory.is_reverting())
-        && matches!(HealthCheck::without_probe(context), HealthCheck::Passed)
+        && matches!(check_daemons(context), HealthCheck::Passed)
+}
+
+/// Whether the node is in a wave, so that the SMTP probe goes on after the trial.
+pub fn is_probing(context: Context<'_>) -> bool {
+    monitored_state(context).is_some_and(|state| state.guarded_checks().is_some())
 }
 
 /// Runs the SMTP probe if the node is in a wave. Returns a finding if it fails.
@@ -114,7 +95,7 @@ pub fn probe(context: Context<'_>) -> Option<Finding> {
     if state.memory.as_ref()?.health() != NodeHealth::Healthy {
         return None;
     }
-    let check = HealthCheck::of_probe(context, &state)?;
+    let check = repeat_probe(context, &state)?;
     Some(Finding { check, memory: state.memory? })
 }
 
@@ -124,8 +105,8 @@ pub fn probe(context: Context<'_>) -> Option<Finding> {
 /// As for [`Finding::act`].
 pub fn check_without_server(context: Context<'_>, mode: UpdateMode) -> Result<UpdateResult, Error> {
     let Some(state) = monitored_state(context) else { return Ok(UpdateResult::UpToDate) };
-    let check = HealthCheck::run(context, &state);
-    let is_news = !check.changes_nothing(&state);
+    let check = check_all(context, &state);
+    let is_news = is_news(&check, &state);
     match state.memory {
         Some(memory) if is_news || !memory.is_at_rest() => {
             Finding { check, memory }.act(context, mode)

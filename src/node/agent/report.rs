@@ -10,12 +10,12 @@ use ecconfigd_momentum::{AutoUpdate, is_node_name};
 use ecconfigd_worktree::{MergeStrategy, SavedEdits, WorkingCopy, WorkingCopyPaths};
 
 use super::assignment::{checked_out, commits_of};
-use super::drift::local_edits;
+use super::drift::{installed_edits, local_edits};
 use super::probe;
 use super::redaction::redactor;
 use super::state::{AgentState, ids};
-use crate::mail_server::confirm::health_age;
 use crate::mail_server::console::is_manager;
+use crate::mail_server::health::health_age;
 use crate::mail_server::reload::reload_command;
 use crate::mail_server::restart::PendingRestart;
 use crate::mail_server::services::installed_names;
@@ -98,6 +98,8 @@ fn build(
         agent.health = NodeHealth::Unknown;
         agent.healthy_for = 0;
     }
+    // Each load overwrites the edits of installed files, so these are newer.
+    agent.is_edited |= reloads && agent.loaded.is_some() && installed_edits(working_copy).is_some();
     if is_manager(context) {
         agent = agent.of_manager();
     }

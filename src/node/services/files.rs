@@ -25,6 +25,8 @@ const MAX_ENTRIES: usize = 100_000;
 const MAX_DEPTH: usize = 16;
 /// Starts the name of a file that has been written, but not yet moved into place.
 pub const NEW_PREFIX: &str = ".eccfg-";
+/// The directory of a place that has the copies for a revert. It is not one of the service's files.
+pub const COPIES: &str = ".eccfg";
 
 /// The content of a file, which JSON stores in Base64.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,7 +86,7 @@ pub struct Places(pub BTreeMap<String, PathBuf>);
 impl Places {
     /// Whether `name` leads to one of the places.
     pub fn has(&self, name: &str) -> bool {
-        self.0.contains_key(name.split('/').next().unwrap_or_default())
+        self.0.contains_key(top_of(name))
     }
 
     /// The path of a name that these places [have](Self::has).
@@ -96,7 +98,7 @@ impl Places {
     /// Opens `directory`, which is on the way to `name`. Follows only the links that root controls, and only as far
     /// as the place itself.
     fn open(&self, name: &str, directory: &Path, creates: bool) -> io::Result<File> {
-        let place = &self.0[name.split('/').next().unwrap_or_default()];
+        let place = &self.0[top_of(name)];
         let is_safe = |path: &&Path| {
             directory.starts_with(path)
                 && path.is_dir()
@@ -120,7 +122,7 @@ impl Places {
     }
 
     /// Calls `action` with a path to `name` in which only the last part can be a link.
-    fn at<T>(&self, name: &str, action: impl Fn(&Path) -> io::Result<T>) -> io::Result<T> {
+    pub fn at<T>(&self, name: &str, action: impl Fn(&Path) -> io::Result<T>) -> io::Result<T> {
         let path = self.path(name);
         let directory = self.open(name, path.parent().unwrap_or(&path), false)?;
         action(&opened_path(&directory).join(path.file_name().unwrap_or_default()))
@@ -160,11 +162,14 @@ impl Places {
         Ok(files)
     }
 
-    fn list(&self, name: &str) -> io::Result<Vec<String>> {
+    pub fn list(&self, name: &str) -> io::Result<Vec<String>> {
         let directory = self.open(name, &self.path(name), false)?;
         let mut names = Vec::new();
         for entry in fs::read_dir(opened_path(&directory))?.take(MAX_ENTRIES + 1) {
-            names.extend(entry?.file_name().to_str().map(|file| format!("{name}/{file}")));
+            let file = entry?.file_name();
+            names.extend(
+                file.to_str().filter(|file| *file != COPIES).map(|file| format!("{name}/{file}")),
+            );
         }
         Ok(names)
     }
@@ -184,8 +189,18 @@ impl Places {
         &self,
         entries: impl Iterator<Item = (&'a String, &'a HostEntry)> + Clone,
     ) -> Result<(), Message> {
+        self.write_all_with(entries, |_, _, _| Ok(false))
+    }
+
+    /// Like [`Self::write_all`], but first lets `take` put a file at the temporary path. It returns whether it has.
+    pub fn write_all_with<'a>(
+        &self,
+        entries: impl Iterator<Item = (&'a String, &'a HostEntry)> + Clone,
+        take: impl Fn(&str, &HostEntry, &Path) -> io::Result<bool>,
+    ) -> Result<(), Message> {
         let written = entries.clone().try_for_each(|(name, entry)| {
-            self.write(name, entry).map_err(file_error("write", &self.path(name)))
+            self.write(name, entry, |new| take(name, entry, new))
+                .map_err(file_error("write", &self.path(name)))
         });
         let mut files = entries.filter(|(_, entry)| !entry.is_directory()).map(|(name, _)| name);
         if written.is_err() {
@@ -202,7 +217,12 @@ impl Places {
     }
 
     /// Writes a file or link next to its destination. A directory takes effect at once.
-    fn write(&self, name: &str, entry: &HostEntry) -> io::Result<()> {
+    fn write(
+        &self,
+        name: &str,
+        entry: &HostEntry,
+        take: impl Fn(&Path) -> io::Result<bool>,
+    ) -> io::Result<()> {
         let path = self.path(name);
         let Permissions { mode, user, group } = entry.permissions;
         let directory = self.open(name, path.parent().unwrap_or(&path), true)?;
@@ -213,6 +233,7 @@ impl Places {
             EntryContent::Link(target) => {
                 return symlink(target, &new).and_then(|()| lchown(new, Some(user), Some(group)));
             }
+            EntryContent::File(_) if take(&new)? => return Ok(()),
             EntryContent::File(bytes) => {
                 let mut file =
                     File::options().write(true).create_new(true).mode(0o600).open(new)?;
@@ -236,11 +257,16 @@ impl Places {
     }
 }
 
+/// The name of the place to which `name` leads.
+pub fn top_of(name: &str) -> &str {
+    name.split('/').next().unwrap_or_default()
+}
+
 fn new_path(path: &Path) -> PathBuf {
     path.with_file_name(format!("{NEW_PREFIX}{}", path.file_name().unwrap_or_default().display()))
 }
 
-fn read_entry(path: &Path) -> io::Result<Option<HostEntry>> {
+pub fn read_entry(path: &Path) -> io::Result<Option<HostEntry>> {
     let mut metadata = fs::symlink_metadata(path)?;
     let content = if metadata.is_symlink() {
         EntryContent::Link(fs::read_link(path)?)

@@ -7,6 +7,7 @@ use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_base::service_files::is_ignored;
 use serde::{Deserialize, Serialize};
 
+use crate::copies::Copies;
 use crate::files::file_error;
 use crate::install::{OWN_FILES, RECORD, drift, install, load, store};
 use crate::plan::{InstallPlan, InstallRecord, OwnFiles, Wanted};
@@ -23,14 +24,17 @@ const MAX_LISTED_WARNINGS: usize = 10;
 pub struct HelperRequest {
     /// The command to run for each service.
     pub step: Step,
+    /// The names of the services. All if it is empty.
+    #[serde(default)]
+    pub services: Vec<String>,
     /// The files, for a step that checks or loads them.
     pub sources: ServiceFiles,
 }
 
-/// Carries out a request for all adopted services, and returns the text to print.
+/// Carries out a request, and returns the text to print.
 pub fn serve(layout: &Layout, request: &HelperRequest) -> Result<String, Message> {
-    let services = ManagedService::adopted(layout)?;
-    let HelperRequest { step, sources } = request;
+    let HelperRequest { step, services, sources } = request;
+    let services = ManagedService::select(layout, services)?;
     let is_invalid = |name: &&String| {
         is_ignored(name) || name.split('/').any(str::is_empty) || name.contains(char::is_control)
     };
@@ -39,7 +43,7 @@ pub fn serve(layout: &Layout, request: &HelperRequest) -> Result<String, Message
     }
     match step {
         Step::Adopt | Step::Prepare => Err(format!("the helper has no action {step}").into()),
-        Step::Check | Step::Reload | Step::Restart => {
+        Step::Check | Step::Install | Step::Reload | Step::Restart => {
             // The node may have given up on an earlier request that is still running. Only root can open this lock.
             services.iter().try_for_each(ManagedService::create_state)?;
             let directory = layout.service_state();
@@ -47,7 +51,7 @@ pub fn serve(layout: &Layout, request: &HelperRequest) -> Result<String, Message
             let _lock = lock.map_err(file_error("lock", &directory))?;
             match step {
                 Step::Check => check(&services, sources)?,
-                _ => load_all(&services, sources, *step == Step::Restart)?,
+                _ => load_all(&services, sources, *step)?,
             }
             Ok(String::new())
         }
@@ -63,13 +67,15 @@ pub fn serve(layout: &Layout, request: &HelperRequest) -> Result<String, Message
     }
 }
 
-/// Plans the installation, unless the host already has these files and has loaded them.
+/// Plans the installation, unless the host already has these files.
 fn plan(service: &ManagedService, sources: &ServiceFiles) -> Result<Option<InstallPlan>, Message> {
     let wanted = Wanted::new(service, sources)?;
     let mut record: InstallRecord = load(service, RECORD)?;
     // Root may have taken a place out of the description.
     record.installed.retain(|name, _| service.places.has(name));
-    if !record.needs_load && record.wanted == wanted.digests() && drift(service, &record).is_empty()
+    if record.is_complete()
+        && record.wanted == wanted.digests()
+        && drift(service, &record).is_empty()
     {
         return Ok(None);
     }
@@ -119,32 +125,39 @@ fn check(services: &[ManagedService], sources: &ServiceFiles) -> Result<(), Mess
 fn load_all(
     services: &[ManagedService],
     sources: &ServiceFiles,
-    may_restart: bool,
+    step: Step,
 ) -> Result<(), Message> {
     let installed = Vec::from_iter(services.iter().map(|service| install_one(service, sources)));
     let results = services
         .iter()
         .zip(installed)
-        .map(|(service, installed)| installed.and_then(|()| load_one(service, may_restart)));
+        .map(|(service, installed)| installed.and_then(|()| load_one(service, step)));
     let failures = results.filter_map(Result::err);
     failures.reduce(|first, next| first.detail(next.to_cause())).map_or(Ok(()), Err)
 }
 
 fn install_one(service: &ManagedService, sources: &ServiceFiles) -> Result<(), Message> {
-    let Some(plan) = plan(service, sources)? else { return Ok(()) };
-    let mut plans = [(service, plan)];
-    stage::run(&mut plans, &[Step::Prepare])?;
-    install(service, &plans[0].1)
+    let Some(mut plan) = plan(service, sources)? else { return Ok(()) };
+    let Some(prepared) = Copies::of(&service.places).prepared(&plan) else {
+        let mut plans = [(service, plan)];
+        stage::run(&mut plans, &[Step::Prepare])?;
+        return install(service, &plans[0].1);
+    };
+    plan.add_prepared(prepared);
+    install(service, &plan)
 }
 
-fn load_one(service: &ManagedService, may_restart: bool) -> Result<(), Message> {
+/// Leaves a service alone if it works, and has loaded its files.
+fn load_one(service: &ManagedService, step: Step) -> Result<(), Message> {
     let record: InstallRecord = load(service, RECORD)?;
-    let is_working = || service.has(Step::Test) && service.run(Step::Test).is_ok();
-    if may_restart && service.has(Step::Restart) && (record.needs_load || !is_working()) {
-        service.run(Step::Restart)?;
-    } else if record.needs_load || !service.has_files() {
-        service.run(Step::Reload)?;
+    let can_restart = step == Step::Restart && service.has(Step::Restart);
+    // Without a test, only a restart assumes the worst.
+    let is_failing =
+        || if service.has(Step::Test) { service.run(Step::Test).is_err() } else { can_restart };
+    if step == Step::Install || !record.needs_load && service.has_files() && !is_failing() {
+        return Ok(());
     }
+    service.run(if can_restart { Step::Restart } else { Step::Reload })?;
     if record.needs_load {
         store(service, RECORD, &InstallRecord { needs_load: false, ..record })?;
     }

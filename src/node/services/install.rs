@@ -12,6 +12,7 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::copies::Copies;
 use crate::files::file_error;
 use crate::plan::{InstallPlan, InstallRecord, OwnFiles};
 use crate::service::ManagedService;
@@ -76,7 +77,8 @@ pub fn install(service: &ManagedService, plan: &InstallPlan) -> Result<(), Messa
     let mut intent = InstallRecord { wanted: Default::default(), ..record.clone() };
     intent.installed.extend(plan.record.installed.clone());
     let all_own = OwnFiles::from_iter(own.clone().into_iter().chain(plan.own.clone()));
-    save_overwritten(service, plan)?;
+    let copies = Copies::of(&service.places);
+    save_overwritten(service, &copies, plan)?;
     store(service, OWN_FILES, &all_own)?;
     store(service, RECORD, &intent)?;
 
@@ -87,24 +89,38 @@ pub fn install(service: &ManagedService, plan: &InstallPlan) -> Result<(), Messa
     });
     let (last, first): (Vec<_>, Vec<_>) = changed
         .partition(|(name, entry)| entry.is_directory() && !plan.wanted.files.contains_key(*name));
-    service.places.write_all(first.into_iter())?;
+    service
+        .places
+        .write_all_with(first.into_iter(), |name, entry, path| copies.take(name, entry, path))?;
     for name in plan.before.keys().filter(|name| !plan.after.contains_key(*name)) {
         service.places.remove(name)?;
     }
     service.places.write_all(last.into_iter())?;
 
     store(service, RECORD, &record)?;
-    store(service, OWN_FILES, &own)
+    store(service, OWN_FILES, &own)?;
+    // The first installation may have created the places.
+    if let Err(error) = Copies::of(&service.places).update(&record, &plan.after) {
+        log_warning(error.note("a revert to these files will need free disk space"));
+    }
+    Ok(())
 }
 
-fn save_overwritten(service: &ManagedService, plan: &InstallPlan) -> Result<(), Message> {
-    let directory = service.state.join(format!("saved/{}-{}", unix_now(), std::process::id()));
-    let saved = service.places.below(&directory);
+fn save_overwritten(
+    service: &ManagedService,
+    copies: &Copies,
+    plan: &InstallPlan,
+) -> Result<(), Message> {
+    let tag = format!("{}-{}", unix_now(), std::process::id());
+    let saved = service.places.below(&service.state.join("saved").join(&tag));
     service.create_state()?;
     for (name, entry) in plan.overwritten() {
-        saved.write_all([(name, entry)].into_iter())?;
+        let copy = match saved.write_all([(name, entry)].into_iter()) {
+            Ok(()) => saved.path(name),
+            // A full disk must not hold up a revert.
+            Err(error) => copies.save(&service.places, name, &tag).map_err(|_| error)?,
+        };
         let path = service.places.path(name);
-        let copy = saved.path(name);
         log_warning(format!("replacing {}, which is saved as {}", path.display(), copy.display()));
     }
     Ok(())

@@ -8,6 +8,7 @@
 //! | `plan`, `permissions` | decide what the host should have |
 //! | `stage` | runs the commands that prepare and check files, before those are installed |
 //! | `install`, `files` | write to the host |
+//! | `copies` | keeps what recent installations have written, for a revert |
 //! | `adopt` | turns the host's files into those of a working copy |
 //!
 //! Invariant: root never reads the working copy. It gets names and contents in a [`HelperRequest`], and writes only to the
@@ -16,6 +17,7 @@
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
 mod adopt;
+mod copies;
 mod files;
 mod helper;
 mod install;

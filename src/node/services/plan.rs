@@ -11,17 +11,37 @@ use crate::permissions::{self, Permissions};
 use crate::service::{ManagedService, lines};
 use crate::sources::{ServiceFiles, stem};
 
+/// The current installation and the two before it have copies. A revert to an older one has to write its files.
+const MAX_RECENT: usize = 3;
+
 /// What has been installed for a service.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct InstallRecord {
     /// The [`Wanted::digests`] of the last complete installation.
     pub wanted: BTreeMap<String, String>,
-    /// The [`HostEntry::digest`] of each installed file. A generated one has none, because people regenerate it by hand.
+    /// The [`HostEntry::digest`] of each installed file. Version 1.0.0-rc.2 stored none for a generated one.
     pub installed: BTreeMap<String, Option<String>>,
     /// Set from the start of an installation until the service has loaded the files.
     pub needs_load: bool,
     /// The warnings that the service has run with. They must not block a revert.
     pub warnings: BTreeSet<String>,
+    /// The installations whose files have copies, newest first.
+    #[serde(default)]
+    pub recent: Vec<PastInstallation>,
+}
+
+impl InstallRecord {
+    /// False from the start of an installation until all of its files are in place.
+    pub fn is_complete(&self) -> bool {
+        self.wanted.is_empty() == self.installed.is_empty()
+    }
+}
+
+/// The digests of an installation, as in [`InstallRecord`].
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct PastInstallation {
+    pub wanted: BTreeMap<String, String>,
+    pub installed: BTreeMap<String, String>,
 }
 
 /// A file of the host's own that an installed one has replaced.
@@ -164,11 +184,16 @@ impl InstallPlan {
 
     /// The record and the host's own files once the installation is complete.
     pub fn outcome(&self) -> (InstallRecord, OwnFiles) {
-        let copied =
-            self.wanted.files.keys().map(|name| (name.clone(), Some(self.after[name].digest())));
+        let names = self.wanted.files.keys().chain(&self.generated);
+        let digests =
+            BTreeMap::from_iter(names.map(|name| (name.clone(), self.after[name].digest())));
         let installed = BTreeMap::from_iter(
-            copied.chain(self.generated.iter().map(|name| (name.clone(), None))),
+            digests.clone().into_iter().map(|(name, digest)| (name, Some(digest))),
         );
+        let wanted = self.wanted.digests();
+        let mut recent = vec![PastInstallation { wanted: wanted.clone(), installed: digests }];
+        recent.extend(self.record.recent.iter().filter(|past| past.wanted != wanted).cloned());
+        recent.truncate(MAX_RECENT);
 
         let mut own = self.own.clone();
         own.retain(|name, file| {
@@ -190,7 +215,7 @@ impl InstallPlan {
             || !self.record.installed.is_empty()
             || self.after != self.before;
         let warnings = self.record.warnings.iter().chain(&self.warnings).cloned().collect();
-        (InstallRecord { wanted: self.wanted.digests(), installed, needs_load, warnings }, own)
+        (InstallRecord { wanted, installed, needs_load, warnings, recent }, own)
     }
 
     /// The files that would be lost, because a person has written them.
@@ -199,10 +224,12 @@ impl InstallPlan {
             let is_ours = |digest: &Option<String>| {
                 digest.as_ref().is_none_or(|digest| *digest == entry.digest())
             };
-            self.after.get(*name) != Some(entry)
-                && !entry.is_directory()
-                && !self.generated.contains(*name)
-                && !self.record.installed.get(*name).is_some_and(is_ours)
+            // The host's own tables are compiled again when they are adopted, and come back with its own files.
+            let is_expected = match self.record.installed.get(*name) {
+                Some(digest) => is_ours(digest),
+                None => self.generated.contains(*name),
+            };
+            self.after.get(*name) != Some(entry) && !entry.is_directory() && !is_expected
         })
     }
 }

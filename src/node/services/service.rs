@@ -44,11 +44,20 @@ pub enum Step {
     Adopt,
     Prepare,
     Check,
+    /// An action of the helper, for which a description has no command.
+    Install,
     Reload,
     Restart,
     Test,
     Listeners,
     Metrics,
+}
+
+impl Step {
+    /// Whether the helper needs the node's files for it.
+    pub fn needs_files(self) -> bool {
+        matches!(self, Self::Check | Self::Install | Self::Reload | Self::Restart)
+    }
 }
 
 /// A daemon whose files the node installs, or that it may restart.
@@ -82,6 +91,18 @@ impl ManagedService {
         let services = files.iter().map(|file| Self::load(layout, file));
         let mut services: Vec<Self> = services.collect::<Result<_, _>>()?;
         services.sort_by_key(|service| service.has(Step::Listeners));
+        Ok(services)
+    }
+
+    /// The adopted services with these names, or all if there are none.
+    pub fn select(layout: &Layout, names: &[String]) -> Result<Vec<Self>, Message> {
+        let mut services = Self::adopted(layout)?;
+        if let Some(name) =
+            names.iter().find(|name| services.iter().all(|service| service.name != **name))
+        {
+            return Err(format!("this node has no service {name:?}").into());
+        }
+        services.retain(|service| names.is_empty() || names.contains(&service.name));
         Ok(services)
     }
 
@@ -137,7 +158,8 @@ impl ManagedService {
             "secrets" => self.secrets = Some(value.to_owned()),
             "permissions" => self.permissions += &format!("{value}\n"),
             key => {
-                let step = key.parse().map_err(|_| "unknown key")?;
+                let step =
+                    key.parse().ok().filter(|step| *step != Step::Install).ok_or("unknown key")?;
                 if self.commands.insert(step, value.to_owned()).is_some() {
                     return Err("duplicate key");
                 }
@@ -149,6 +171,12 @@ impl ManagedService {
     /// Whether the description has this command.
     pub fn has(&self, step: Step) -> bool {
         self.commands.contains_key(&step)
+    }
+
+    /// Whether the helper does anything for it in this step. It checks, installs and compares files by itself.
+    pub fn takes_part(&self, step: Step) -> bool {
+        self.has(step)
+            || self.has_files() && matches!(step, Step::Check | Step::Install | Step::Test)
     }
 
     /// Whether anything is installed for it. If not, it reads the working copy itself, as Momentum does.

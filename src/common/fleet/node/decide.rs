@@ -6,7 +6,7 @@ use ecconfigd_base::backoff::Backoff;
 use ecconfigd_git::protocol::Id;
 
 use super::health::HealthRecord;
-use super::memory::{NodeMemory, Phase, Round, StrikeLevel};
+use super::memory::{NodeMemory, Outage, Phase, Round, StrikeLevel};
 use super::tree::NodeTree;
 
 /// The delays between rounds in which no tree has worked.
@@ -14,26 +14,36 @@ const ROUND_BACKOFF: Backoff = Backoff::new(Duration::from_secs(15), Duration::f
 /// With this many failed rounds, the backoff has reached its limit.
 const MAX_FAILED_ROUNDS: u32 = 5;
 
-/// What a node finds out before each decision.
+/// What the host knows about the live directory.
 #[derive(Clone, Copy, Debug)]
-pub struct NodeFacts {
-    /// The content of the live directory.
-    pub live: NodeTree,
-    /// Whether the live directory has the very commits of the assigned release.
+pub struct LiveDirectory {
+    /// Its content.
+    pub tree: NodeTree,
+    /// Whether it has the very commits of the assigned release.
     pub is_checked_out: bool,
-    /// Whether the node can build a tree of the assigned release.
-    pub build: BuildAbility,
     /// The [`NodeTree::files`] of the packaged templates, which lack the site's configuration.
     pub templates: Option<Id>,
     /// Whether the files that the bootstrap has found are no longer local edits, and no stable release has them yet.
     pub are_found_files_pending: bool,
-    /// What the node can do to its mail server.
+    /// Whether new edits alter the lines that the candidate of a wave has changed.
+    pub overrides_candidate: bool,
+}
+
+/// What a node finds out before each decision.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct NodeFacts {
+    /// The content of `directory`.
+    pub live: NodeTree,
+    pub directory: LiveDirectory,
+    /// Whether the node can build a tree of the assigned release.
+    pub build: BuildAbility,
+    /// What the node can do to its daemons.
     pub control: MailServerControl,
 }
 
 /// See [`NodeFacts::build`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum BuildAbility {
+pub(super) enum BuildAbility {
     /// No server has just sent the assignment, the disk is full, or local edits conflict with the release.
     Impossible,
     /// The local edits merge with the release.
@@ -45,18 +55,18 @@ pub enum BuildAbility {
 
 /// See [`NodeFacts::control`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum MailServerControl {
+pub(super) enum MailServerControl {
     /// There is no mail server, or updates do not reload it.
     None,
-    /// A person has to start a dead mail server.
+    /// Only a person can start one of the daemons that are failing, or one of all if none is.
     Reload,
-    /// `ECCFG_RESTART` is set.
+    /// The node can restart each of those.
     Restart,
 }
 
 /// The result of [`NodeMemory::next`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum NodeAction {
+pub(super) enum NodeAction {
     /// Nothing is left to do for now.
     Nothing,
     /// A health check has failed, and only more of them can tell a restart from a crash.
@@ -70,17 +80,18 @@ pub enum NodeAction {
 }
 
 impl NodeMemory {
-    /// Advances the phase, and returns the next action. The health check has to be recorded first.
-    pub fn next(&mut self, facts: &NodeFacts, now: u64) -> NodeAction {
-        let live = facts.live;
+    /// Notes whether somebody has written to the `live` directory.
+    pub(super) fn record_live(&mut self, live: NodeTree) {
         // Untracked files do not count here, because a reload may generate them.
         let has_edits = live.is_modified() || self.current.is_modified();
         self.is_touched |=
             live.files != self.current.files || (has_edits && live.edits != self.current.edits);
-        if self.may_be_repaired_canary() {
-            self.reject_current();
-        }
+    }
 
+    /// Advances the phase, and returns the next action. The health check and the live directory have to be recorded first.
+    pub(super) fn next(&mut self, facts: &NodeFacts, now: u64) -> NodeAction {
+        let live = facts.live;
+        self.excuse_outage();
         if self.loaded().is_some() {
             self.confirm_if_baked();
         }
@@ -92,19 +103,23 @@ impl NodeMemory {
             _ => self.with_mail_server(facts, now),
         };
         let needs_commits = self.is_assigned(live) && self.is_assigned(self.current);
-        let can_check_out = !facts.is_checked_out && facts.build != BuildAbility::Impossible;
+        let can_check_out =
+            !facts.directory.is_checked_out && facts.build != BuildAbility::Impossible;
         if action == NodeAction::Nothing && needs_commits && can_check_out {
             return NodeAction::CheckOut;
         }
         action
     }
 
-    /// Whether the mail server has come back from a failure with other files than those that its wave is testing. Its
-    /// health would then vouch for a release that a person has had to repair.
-    fn may_be_repaired_canary(&self) -> bool {
+    /// Whether a person has edited the change that the node's wave is testing, or the mail server has come back from a
+    /// failure with any edits. Its health would then vouch for a release that has needed a repair.
+    pub(super) fn is_repaired_canary(&self, facts: &NodeFacts) -> bool {
         let has_been_down = matches!(self.phase, Phase::Watching { downs: 1.. });
-        let is_canary = self.assignment.is_in_wave && !self.assignment.is_held;
-        is_canary && has_been_down && self.is_touched && self.health.is_passing()
+        let is_canary = self.assignment.is_in_wave && self.is_watching();
+        is_canary
+            && (has_been_down || facts.directory.overrides_candidate)
+            && self.is_touched
+            && self.health.is_passing()
     }
 
     fn without_mail_server(&mut self, facts: &NodeFacts) -> NodeAction {
@@ -113,7 +128,9 @@ impl NodeMemory {
         let is_due = !self.is_assigned(self.current) || self.must_replace_live(facts);
         match self.assigned_with_live_edits(facts) {
             Some(tree)
-                if is_due && !self.has_assigned_failed() && !self.is_templates(tree, facts) =>
+                if is_due
+                    && !self.has_assigned_failed()
+                    && !self.is_templates(tree, &facts.directory) =>
             {
                 NodeAction::Place(tree)
             }
@@ -122,14 +139,8 @@ impl NodeMemory {
     }
 
     fn with_mail_server(&mut self, facts: &NodeFacts, now: u64) -> NodeAction {
-        match self.phase {
-            Phase::Watching { .. } if self.health == HealthRecord::Unhealthy => {
-                self.reject_current()
-            }
-            Phase::Waiting { .. } if facts.control == MailServerControl::Restart => {
-                self.phase = Phase::Loading(Round::default());
-            }
-            _ => {}
+        if self.awaits_start() && facts.control == MailServerControl::Restart {
+            self.phase = Phase::Loading(Round::default());
         }
         // A mail server that has never run here is not about to come back.
         let has_run = !self.snapshots.is_empty() || !matches!(self.phase, Phase::Loading(_));
@@ -197,6 +208,7 @@ impl NodeMemory {
         if now < round.starts_at {
             return NodeAction::Nothing;
         }
+        round.starts_at = 0;
         // Edits that come before a recovery from a failed round are probably the repair.
         if let Some(repair) =
             new_edits.filter(|_| round.failed_rounds > 0 && self.health.is_passing())
@@ -233,6 +245,9 @@ impl NodeMemory {
         });
         self.snapshots = [confirmed].into_iter().chain(previous).collect();
         self.clear_strike(current);
+        if self.outage == Outage::Excused {
+            self.outage = Outage::None;
+        }
     }
 
     /// The best tree, if the node has a reason to change to it.
@@ -289,7 +304,7 @@ impl NodeMemory {
         let live = facts.live;
         let is_edited = live.files == self.current.files && !live.is_same(self.current);
         // Without the edits that a bootstrap has found, only the templates may be left.
-        let is_bare = facts.templates == Some(live.files) && !live.is_modified();
+        let is_bare = facts.directory.templates == Some(live.files) && !live.is_modified();
         (is_edited && !is_bare && !self.is_withdrawn(live) && self.may_try(live)).then_some(live)
     }
 
@@ -306,12 +321,12 @@ impl NodeMemory {
         self.assigned_tree().is_some_and(|tree| self.is_rejected(tree))
     }
 
-    fn best_snapshot(&self) -> Option<NodeTree> {
+    pub(super) fn best_snapshot(&self) -> Option<NodeTree> {
         self.ways_back().into_iter().find(|tree| self.is_acceptable(*tree))
     }
 
     /// Whether the node may revert to `tree`.
-    pub fn is_acceptable(&self, tree: NodeTree) -> bool {
+    pub(super) fn is_acceptable(&self, tree: NodeTree) -> bool {
         !self.is_rejected(tree) && !self.is_withdrawn(tree)
     }
 
@@ -319,7 +334,7 @@ impl NodeMemory {
     /// fail the release.
     fn wanted(&self, facts: &NodeFacts) -> Option<NodeTree> {
         let tree = self.assigned_with_live_edits(facts).filter(|tree| self.may_try(*tree))?;
-        if self.is_templates(tree, facts) || self.has_failed_edits(facts) {
+        if self.is_templates(tree, &facts.directory) || self.has_failed_edits(facts) {
             return None;
         }
         let can_test_edits = facts.build == BuildAbility::Possible
@@ -331,19 +346,19 @@ impl NodeMemory {
     }
 
     /// Whether `tree`, which has the assigned release, would replace the site's configuration with the samples.
-    pub fn is_templates(&self, tree: NodeTree, facts: &NodeFacts) -> bool {
+    pub fn is_templates(&self, tree: NodeTree, directory: &LiveDirectory) -> bool {
         // The files that a bootstrap has found are edits on top of the templates.
-        let is_replaced = tree.is_modified() && self.is_assigned(facts.live);
-        let is_sample = facts.templates == Some(tree.files) && !is_replaced;
-        (is_sample || self.would_drop_found_files(tree, facts)) && !self.has_snapshot(tree)
+        let is_replaced = tree.is_modified() && self.is_assigned(directory.tree);
+        let is_sample = directory.templates == Some(tree.files) && !is_replaced;
+        (is_sample || self.would_drop_found_files(tree, directory)) && !self.has_snapshot(tree)
     }
 
     /// If the commit of the found files is withdrawn, a snapshot makes them edits again. Without one, the node keeps
     /// them during a stop, and only an undo removes them.
-    fn would_drop_found_files(&self, tree: NodeTree, facts: &NodeFacts) -> bool {
-        let is_stop = tree.position() < facts.live.position();
-        facts.are_found_files_pending
-            && self.is_withdrawn(facts.live)
+    fn would_drop_found_files(&self, tree: NodeTree, directory: &LiveDirectory) -> bool {
+        let is_stop = tree.position() < directory.tree.position();
+        directory.are_found_files_pending
+            && self.is_withdrawn(directory.tree)
             && (is_stop || self.best_snapshot().is_some())
     }
 
@@ -374,7 +389,7 @@ impl NodeMemory {
         let is_stable = self.assignment.release == self.assignment.stable;
         let tree = self.assigned_with_live_edits(facts).filter(|_| is_needed && is_stable)?;
         let is_fatal = self.strike_level(tree) == Some(StrikeLevel::Fatal);
-        (!is_fatal && facts.templates != Some(tree.files)).then_some(tree)
+        (!is_fatal && facts.directory.templates != Some(tree.files)).then_some(tree)
     }
 
     fn next_in_round(&self, facts: &NodeFacts) -> Option<NodeTree> {

@@ -34,6 +34,19 @@ pub struct NodeMemory {
     pub(super) health: HealthRecord,
     /// Oldest first, and at most one for each tree.
     pub(super) strikes: Vec<Strike>,
+    #[serde(default)]
+    pub(super) outage: Outage,
+}
+
+/// Whether an outage has caused a rejection since the last confirmation. Only one is excused, because bad files can
+/// also leave damage that outlasts their revert.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Outage {
+    #[default]
+    None,
+    Seen(NodeTree),
+    Excused,
 }
 
 /// A copy of a tree that the mail server has run.
@@ -64,6 +77,9 @@ pub(super) enum Phase {
 pub(super) struct Round {
     /// The last tree that the mail server got while it was running, which is to blame if it is dead.
     pub suspect: Option<NodeTree>,
+    /// The tree whose rejection has started the round, if it was rejected because a daemon was unhealthy.
+    #[serde(default)]
+    pub unhealthy: Option<NodeTree>,
     /// The trials that have failed in this round.
     pub failed_trials: usize,
     /// The rounds that have failed before it.
@@ -112,6 +128,7 @@ impl NodeMemory {
             phase: Phase::Loading(Round::default()),
             health: HealthRecord::Unknown,
             strikes: Vec::new(),
+            outage: Outage::None,
         }
     }
 
@@ -134,6 +151,7 @@ impl NodeMemory {
             retries: 0,
             bake: 0,
             is_in_wave: false,
+            is_restored: false,
             may_restart: false,
             traffic_interval: None,
             settings: None,
@@ -171,7 +189,12 @@ impl NodeMemory {
     }
 
     /// Records an assignment that the node has accepted.
-    pub fn receive(&mut self, subcluster: &str, assignment: Assignment, files: AssignedFiles) {
+    pub(super) fn receive(
+        &mut self,
+        subcluster: &str,
+        assignment: Assignment,
+        files: AssignedFiles,
+    ) {
         let is_other_history =
             self.subcluster != subcluster || self.has_seen_later(subcluster, &assignment);
         if is_other_history {
@@ -180,6 +203,7 @@ impl NodeMemory {
         if is_other_history || assignment.retries != self.assignment.retries {
             self.forget_failures();
         }
+        self.forget_undone_failures(&assignment);
         // A mail server that was down for maintenance gets the `confirm` time to start.
         if self.assignment.is_held && !assignment.is_held && !self.health.is_passing() {
             self.health = HealthRecord::Unknown;
@@ -201,7 +225,7 @@ impl NodeMemory {
     }
 
     /// Records the result of a health check.
-    pub fn record_health(&mut self, has_passed: bool, now: u64) {
+    pub(super) fn record_health(&mut self, has_passed: bool, now: u64) {
         let before = self.health;
         if has_passed {
             self.health = before.after_passed_check(now, self.assignment.bake);
@@ -220,6 +244,13 @@ impl NodeMemory {
                 self.health = HealthRecord::Unhealthy;
             }
         }
+    }
+
+    /// Whether recording a health check with this result would change anything.
+    pub fn is_news(&self, has_passed: bool, now: u64) -> bool {
+        let mut after = self.clone();
+        after.record_health(has_passed, now);
+        after != *self
     }
 
     /// For how many seconds the health checks may fail. That time keeps a restart from failing good files, so those
@@ -246,7 +277,7 @@ impl NodeMemory {
     }
 
     /// Records that the machine has booted, which starts the clock and the `confirm` time again.
-    pub fn record_boot(&mut self) {
+    pub(super) fn record_boot(&mut self) {
         self.health = HealthRecord::Unknown;
         self.end_backoff();
     }
@@ -258,7 +289,7 @@ impl NodeMemory {
 
     /// Carries out `eccfg pull --retry`. Unlike a retry from the servers, it also replaces the snapshot of a dead mail
     /// server, because only a person on the node can see that this does not start.
-    pub fn retry_here(&mut self) {
+    pub(super) fn retry_here(&mut self) {
         self.forget_failures();
         if let Phase::Waiting { keeps } = &mut self.phase {
             *keeps = None;
@@ -266,7 +297,7 @@ impl NodeMemory {
     }
 
     /// Lets a person's pull try a load at once, in place of waiting for a backoff or for the mail server to start.
-    pub fn stop_waiting(&mut self) {
+    pub(super) fn stop_waiting(&mut self) {
         if self.phase == (Phase::Waiting { keeps: None }) {
             self.phase = Phase::Loading(Round { failed_rounds: 1, ..Round::default() });
         }
@@ -300,12 +331,17 @@ impl NodeMemory {
     }
 
     /// Whether the mail server has run `tree`, and the node can return to it without building it.
-    pub fn has_snapshot(&self, tree: NodeTree) -> bool {
-        self.snapshots().any(|(other, _)| other.is_same(tree))
+    pub(super) fn has_snapshot(&self, tree: NodeTree) -> bool {
+        self.copy_of(tree).is_some()
+    }
+
+    /// The name of the copy of `tree`, if that has a snapshot.
+    pub fn copy_of(&self, tree: NodeTree) -> Option<Id> {
+        self.snapshots().find(|(other, _)| other.is_same(tree)).map(|(_, copy)| copy)
     }
 
     /// Whether so many releases have failed that the node tries no other until a retry.
-    pub fn needs_retry(&self) -> bool {
+    pub(super) fn needs_retry(&self) -> bool {
         let confirmed = self.snapshots.iter().filter(|snapshot| snapshot.is_confirmed);
         let last_confirmed = confirmed.map(|snapshot| snapshot.tree.position()).max();
         let mut releases = Vec::new();
@@ -357,8 +393,27 @@ impl NodeMemory {
         self.strikes.retain(|strike| !strike.tree.is_same(tree));
     }
 
+    /// Forgets the failures of the releases that `assignment` is the first to take back. If an earlier release with the
+    /// same undone change is confirmed here, that change is not the cause, and the next release still has the fault.
+    fn forget_undone_failures(&mut self, assignment: &Assignment) {
+        for (subcluster, range) in assignment.withdrawn.undone_since(&self.assignment.withdrawn) {
+            let has_change =
+                |tree: NodeTree| range.contains(tree.release.half(subcluster).revision);
+            let working = self
+                .snapshots
+                .iter()
+                .filter(|snapshot| snapshot.is_confirmed && has_change(snapshot.tree));
+            let first_working =
+                working.map(|snapshot| snapshot.tree.position()).min().unwrap_or(u64::MAX);
+            self.strikes.retain(|strike| {
+                !has_change(strike.tree) || strike.tree.position() > first_working
+            });
+        }
+    }
+
     fn forget_failures(&mut self) {
         self.strikes.clear();
+        self.outage = Outage::None;
         if let Phase::Loading(round) = &mut self.phase {
             *round = Round { suspect: round.suspect, ..Round::default() };
         }

@@ -51,6 +51,7 @@ impl NodeMemory {
             health: if has_mail_server { self.health() } else { NodeHealth::Healthy },
             healthy_for: healthy_for.filter(|_| loaded.is_some()).unwrap_or(0).min(assignment.bake),
             stable_works: self.does_stable_work(),
+            is_edited: has_mail_server && loaded.is_some() && self.is_touched,
             has_mail_server,
             is_manager: false,
             updates,
@@ -97,7 +98,7 @@ impl NodeMemory {
     }
 
     /// Whether the node has tried every tree since a failure, and none has worked.
-    pub fn has_failed_round(&self) -> bool {
+    pub(super) fn has_failed_round(&self) -> bool {
         matches!(&self.phase, Phase::Loading(round) if round.failed_rounds > 0)
     }
 
@@ -116,22 +117,22 @@ impl NodeMemory {
             && !self.is_touched
     }
 
-    /// Whether another health check is due, if the last one was `age` ago.
-    pub fn is_check_due(&self, age: Duration, now: u64) -> bool {
-        let bake = self.assignment.bake;
+    /// The time until another health check is due, if the last one was `age` ago.
+    pub fn until_check(&self, age: Duration, now: u64) -> Duration {
         let interval = match self.health {
             HealthRecord::Failing { .. } | HealthRecord::Unknown => FAILING_INTERVAL,
-            // The rollout waits for the check that completes the bake time.
-            HealthRecord::Passing { seconds, .. }
-                if seconds < bake
-                    && self.health.after_passed_check(now, bake).passing_for() == Some(bake) =>
-            {
-                return true;
-            }
             _ if self.phase == Phase::Idle || self.assignment.is_held => IDLE_INTERVAL,
             _ => WATCHING_INTERVAL,
         };
-        age >= interval
+        let bake = self.assignment.bake;
+        let until_baked = match self.health {
+            // The rollout waits for the check that completes the bake time.
+            HealthRecord::Passing { since, seconds } if seconds < bake => {
+                Duration::from_millis((since + u64::from(bake) * 1000).saturating_sub(now))
+            }
+            _ => Duration::MAX,
+        };
+        interval.saturating_sub(age).min(until_baked)
     }
 
     fn does_stable_work(&self) -> bool {

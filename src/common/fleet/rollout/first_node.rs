@@ -14,8 +14,7 @@ use super::waves::{has_witness, witnesses};
 fn is_place_taken(tally: &Tally<'_>) -> bool {
     let offered = &tally.rollout.waves[0].offered;
     has_witness(tally, |node: &NodeProgress<'_>| {
-        (node.is_awaited() || node.has_confirmed())
-            && (node.has_fetched || !offered.contains(node.name))
+        node.can_vouch() && (node.has_fetched || !offered.contains(node.name))
     })
 }
 

@@ -362,6 +362,13 @@ impl NodeProgress<'_> {
         matches!(self.progress, Progress::Updating | Progress::Baking)
     }
 
+    /// Whether the node has confirmed the candidate or still can, and nobody has edited it since it loaded that.
+    pub(super) fn can_vouch(&self) -> bool {
+        let is_edited =
+            self.runs_candidate() && self.report.is_some_and(|report| report.agent.is_edited);
+        (self.is_awaited() || self.has_confirmed()) && !is_edited
+    }
+
     fn timeout(&self, input: &PlannerInput<'_>, subcluster: &str) -> Duration {
         let updates = self.report.map_or(UpdateMethod::Timer, |report| report.agent.updates);
         if self.has_fetched {

@@ -7,8 +7,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use ecconfigd_api::{Release, RolloutOutcome, Timestamp, WaitReason};
+use ecconfigd_api::{Assignment, NumberedCommit, Release, RolloutOutcome, Timestamp, WaitReason};
 use ecconfigd_momentum::GLOBAL;
+use ecconfigd_settings::SETTINGS_NAME;
 
 use super::change::{self, CommittedChange, PendingChange};
 use super::plan::Wave;
@@ -20,6 +21,8 @@ use super::{lost, plan, stops, windows};
 
 /// For how long commits can replace the candidate, except in the default plan, which allows one bake time. Later ones wait, so that a busy job cannot prevent a result.
 const REPLACEABLE_FOR: Duration = Duration::from_secs(600);
+/// With how many stable releases a commit is compared. Each comparison delays its rollout.
+const MAX_RESTORABLE: usize = 5;
 
 /// Moves a subcluster to its newest release, and applies the undos among the new changes. Returns whether one of those
 /// changes asks for a retry.
@@ -34,6 +37,9 @@ pub(super) fn follow_commits(draft: &mut SubclusterDraft<'_>) -> bool {
     for undo in arrived.iter().filter(|change| !change.options.reverts.is_empty()) {
         apply_undo(draft, undo);
     }
+    if !arrived.is_empty() {
+        withdraw_reverted(draft);
+    }
     let mut retries = arrived.iter().filter(|change| change.options.retry);
     retries.clone().for_each(|change| lost::restore(draft, &change.options.restores));
     // A fix in `global` says nothing about a stop of this subcluster's own changes.
@@ -41,7 +47,7 @@ pub(super) fn follow_commits(draft: &mut SubclusterDraft<'_>) -> bool {
     retries.any(|change| is_shared || change.part(draft.name).is_some())
 }
 
-/// Withdraws the revisions between the undone changes and their undo, and has the nodes forget their failures.
+/// Withdraws the revisions between the undone changes and their undo.
 fn apply_undo(draft: &mut SubclusterDraft<'_>, undo: &CommittedChange) {
     let log = draft.input.log;
     let oldest_undone = |name: &str| {
@@ -50,7 +56,35 @@ fn apply_undo(draft: &mut SubclusterDraft<'_>, undo: &CommittedChange) {
     let revision_of_undo = |name: &str| log.revision(name, undo.part(name)?.commit);
     let until = [draft.name, GLOBAL].map(|name| revision_of_undo(name).unwrap_or(0));
     draft.state.withdraw(oldest_undone(draft.name), oldest_undone(GLOBAL), until);
-    draft.state.retries += 1;
+}
+
+/// If the newest release has the files of a recent stable one, withdraws the revisions between them, as after a
+/// `git revert`. Files that were themselves taken back do not count.
+fn withdraw_reverted(draft: &mut SubclusterDraft<'_>) {
+    let SubclusterDraft { input, name, .. } = *draft;
+    let state = &mut *draft.state;
+    let newest = state.newest;
+    let is_same = |earlier: &Release, name: &str| {
+        let files =
+            input.log.changed_files(name, earlier.half(name).commit, newest.half(name).commit);
+        files.is_some_and(|files| files.iter().all(|file| name == GLOBAL && file == SETTINGS_NAME))
+    };
+    let mut stable = vec![state.stable];
+    stable.extend(state.history.iter().map(|record| record.base));
+    stable.dedup();
+    stable.truncate(MAX_RESTORABLE);
+    let assignment = Assignment { release: newest, ..state.stable_assignment() };
+    let Some(earlier) =
+        stable.into_iter().find(|earlier| is_same(earlier, name) && is_same(earlier, GLOBAL))
+    else {
+        return;
+    };
+    if !assignment.is_withdrawn(earlier) {
+        let after = |commit: NumberedCommit| Some(commit.revision + 1);
+        let until = [newest.own.revision, newest.global.revision];
+        state.withdraw(after(earlier.own), after(earlier.global), until);
+        state.restored = Some(newest).filter(|_| earlier != state.stable).or(state.restored);
+    }
 }
 
 /// Makes the next decision for a subcluster. Returns false if it has to wait.

@@ -72,6 +72,9 @@ pub struct RolloutState {
     /// The release of an `eccfg rollout retry --accept`, until the next rollout starts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) accepted: Option<Release>,
+    /// The last release that has restored files which were stable.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) restored: Option<Release>,
     /// The pause of a rollout that has ended because one of its changes was taken back. The next one starts with it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) carried_pause: Option<CarriedPause>,
@@ -171,6 +174,7 @@ impl RolloutState {
             may_restart: false,
             traffic_interval: None,
             accepted: None,
+            restored: None,
             carried_pause: None,
             lost: LostReleases::default(),
             held: BTreeMap::new(),
@@ -209,6 +213,7 @@ impl RolloutState {
             assignment.generation += 1;
             assignment.release = rollout.candidate;
             assignment.is_in_wave = !rollout.is_direct;
+            assignment.is_restored = self.restored == Some(rollout.candidate);
             assignment.may_restart |=
                 rollout.has_default_plan() && rollout.waves[0].added.contains(node);
         }
@@ -254,6 +259,7 @@ impl RolloutState {
             retries: self.retries,
             bake: self.bake,
             is_in_wave: false,
+            is_restored: self.restored == Some(self.stable),
             may_restart: self.may_restart,
             traffic_interval: self.traffic_interval,
             settings: None,

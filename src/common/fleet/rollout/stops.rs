@@ -174,9 +174,9 @@ pub(super) fn update(draft: &mut Draft<'_>) {
     });
 }
 
-/// Takes changes out of a subcluster's stops. The revisions that were stopped with them stay withdrawn. If no stop is
-/// left, the nodes forget their failures.
-fn release(state: &mut RolloutState, is_released: impl Fn(&PendingChange) -> bool) {
+/// Takes changes out of a subcluster's stops. The revisions that were stopped with them stay withdrawn. Returns
+/// whether that has ended the last stop.
+fn release(state: &mut RolloutState, is_released: impl Fn(&PendingChange) -> bool) -> bool {
     let mut released = Vec::new();
     for stop in &mut state.stops {
         released.extend(stop.changes.extract_if(.., |change| is_released(change)));
@@ -186,9 +186,7 @@ fn release(state: &mut RolloutState, is_released: impl Fn(&PendingChange) -> boo
     let global = released.iter().filter_map(|change| change.global).min();
     let next = state.accepted.unwrap_or(state.newest);
     state.withdraw(own, global, [next.own.revision, next.global.revision]);
-    if !released.is_empty() && state.stops.is_empty() {
-        state.retries += 1;
-    }
+    !released.is_empty() && state.stops.is_empty()
 }
 
 /// Ends the stop of the changes that are stopped in a subcluster, there and elsewhere. Its nodes forget their failures
@@ -200,7 +198,9 @@ pub(super) fn retry(draft: &mut Draft<'_>, name: &str) {
     }
     let retried = stopped_ids(state);
     for state in draft.states.values_mut() {
-        release(state, |change| retried.contains(&change.id));
+        if release(state, |change| retried.contains(&change.id)) {
+            state.retries += 1;
+        }
     }
 }
 

@@ -161,14 +161,16 @@ fn decide_wave(tally: &Tally<'_>) -> WaveDecision {
             WaveDecision::Wait(WaitReason::Window)
         }
     };
-    if !has_witness(tally, |node| node.is_awaited() || node.has_confirmed()) {
-        return match next_witness(tally) {
+    if !has_witness(tally, |node| node.can_vouch()) {
+        match next_witness(tally) {
             Some(node) if wave.added.len() < MAX_ADDED => {
-                in_window(WaveDecision::TakeIn(node.to_owned()))
+                return in_window(WaveDecision::TakeIn(node.to_owned()));
             }
-            None if are_nodes_expected => WaveDecision::Wait(WaitReason::MissingNodes),
-            _ => WaveDecision::Wait(WaitReason::MailServer),
-        };
+            // An edited mail server is better than none.
+            _ if has_witness(tally, |node| node.is_awaited() || node.has_confirmed()) => {}
+            None if are_nodes_expected => return WaveDecision::Wait(WaitReason::MissingNodes),
+            _ => return WaveDecision::Wait(WaitReason::MailServer),
+        }
     }
     let overtaken = first_node::overtaken(tally);
     if !overtaken.is_empty() {

@@ -13,11 +13,11 @@ use ecconfigd_momentum::assumptions::{
 
 use super::{DoctorResult, Examination, NoAnswer};
 use crate::Error;
-use crate::mail_server::confirm::health_command;
-use crate::mail_server::confirm::{HEALTH_TIMEOUT, HEALTH_VARIABLE};
 use crate::mail_server::console::{is_known_to_confirm, known_product, last_reload_answer};
+use crate::mail_server::daemons::{HEALTH_VARIABLE, health_commands};
 use crate::mail_server::duravip;
-use crate::mail_server::shell::{answer_of, has_succeeded};
+use crate::mail_server::health::HEALTH_TIMEOUT;
+use crate::mail_server::shell::{NodeCommand, answer_of, has_succeeded};
 use crate::node::moment::oldest_start;
 
 /// Asking this socket shows what the console's client does when the mail server is down.
@@ -76,8 +76,10 @@ pub fn check_health(
     version: Option<&Output>,
 ) -> Result<DoctorResult, Error> {
     let check = DoctorCheck::Health;
-    if let Some(line) = health_command(examination.context)? {
-        return Ok(check_health_command(examination, &line));
+    let commands = health_commands(examination.context)?;
+    let results = commands.iter().map(|command| check_health_command(examination, command));
+    if let Some(result) = results.reduce(DoctorResult::worse) {
+        return Ok(result);
     }
     let Some(version) = version.filter(|version| has_succeeded(version)) else {
         return Ok(DoctorResult::unknown(check, "this node has no working health check"));
@@ -104,23 +106,26 @@ pub fn check_health(
 }
 
 /// Tests that `line`, the site's own health check, succeeds and does not poll the console's counters.
-fn check_health_command(examination: &Examination<'_>, line: &str) -> DoctorResult {
+fn check_health_command(
+    examination: &Examination<'_>,
+    NodeCommand { name, line }: &NodeCommand,
+) -> DoctorResult {
     let check = DoctorCheck::Health;
     if runs_summary(line) {
-        let summary = format!("{HEALTH_VARIABLE} polls the console's counters");
+        let summary = format!("{name} polls the console's counters");
         let fix = format!("unset it, so that the health check is `{VERSION_REQUEST}`");
         return DoctorResult::failed(check, summary, fix).with_output(SUMMARY_WARNING);
     }
 
     let command = examination.command(line, HEALTH_TIMEOUT);
-    let evidence = match examination.run_configured(HEALTH_VARIABLE, &command) {
+    let evidence = match examination.run_configured(name, &command) {
         Ok(output) if has_succeeded(&output) => {
-            return DoctorResult::passed(check, format!("{HEALTH_VARIABLE} succeeds"));
+            return DoctorResult::passed(check, format!("{name} succeeds"));
         }
         Ok(output) => answer_of(&output),
         Err(NoAnswer(outcome)) => outcome,
     };
-    let summary = format!("{HEALTH_VARIABLE} fails, so a bad update would not be reverted");
+    let summary = format!("{name} fails, so a bad update would not be reverted");
     let fix = "start the mail server, or correct that command";
     DoctorResult::failed(check, summary, fix).with_output(&evidence)
 }

@@ -16,8 +16,8 @@ use ecconfigd_worktree::{ExchangeSupport, WorkingCopyPaths, test_exchange};
 use nix::unistd::{User, geteuid};
 
 use super::{DoctorResult, Examination, NoAnswer};
-use crate::mail_server::check::{self, check_command, has_accepted, is_vendor_check};
-use crate::mail_server::shell::{ShellCommand, answer_of};
+use crate::mail_server::check::{self, check_commands, has_accepted, is_vendor_check};
+use crate::mail_server::shell::{NodeCommand, ShellCommand, answer_of};
 use crate::node::live_files::{LiveFiles, read_bounded};
 use crate::node::profile::unexpanded_variables;
 use crate::{Context, Error};
@@ -145,33 +145,42 @@ pub fn check_with_vendor(
     examination: &Examination<'_>,
     product: Product,
 ) -> Result<DoctorResult, Error> {
+    let commands = check_commands(examination.context)?;
+    let results = commands.iter().map(|command| run_check(examination, product, command));
+    let without =
+        || DoctorResult::unknown(DoctorCheck::VendorCheck, "this node has no check command");
+    Ok(results.reduce(DoctorResult::worse).unwrap_or_else(without))
+}
+
+fn run_check(
+    examination: &Examination<'_>,
+    product: Product,
+    NodeCommand { name, line }: &NodeCommand,
+) -> DoctorResult {
     let check = DoctorCheck::VendorCheck;
-    let Some(line) = check_command(examination.context)? else {
-        return Ok(DoctorResult::unknown(check, "this node has no check command"));
-    };
-    let name = if line == CHECK_PROGRAM { CHECK_PROGRAM } else { check::VARIABLE };
+    let name = if line == CHECK_PROGRAM { CHECK_PROGRAM } else { name };
     let tree = examination.context.layout.working_copy();
     let command = ShellCommand {
         variable: Some((check::TREE_VARIABLE, &tree)),
-        ..examination.command(&line, check::TIME_LIMIT.get())
+        ..examination.command(line, check::TIME_LIMIT.get())
     };
     let other_check = format!("set {} to another command", check::VARIABLE);
-    let result = if is_vendor_check(&line) {
+    let result = if is_vendor_check(line) {
         examination.run(name, &command)
     } else {
         examination.run_configured(name, &command)
     };
 
     let output = match result {
-        Ok(output) if has_accepted(&line, product, &output) => {
-            return Ok(DoctorResult::passed(check, format!("{name} accepts the live files")));
+        Ok(output) if has_accepted(line, product, &output) => {
+            return DoctorResult::passed(check, format!("{name} accepts the live files"));
         }
         Ok(output) => output,
         Err(NoAnswer(outcome)) => {
-            return Ok(DoctorResult::failed(check, format!("{name} {outcome}"), other_check));
+            return DoctorResult::failed(check, format!("{name} {outcome}"), other_check);
         }
     };
-    let result = if is_vendor_check(&line) {
+    let result = if is_vendor_check(line) {
         DoctorResult::failed(
             check,
             format!("{name} does not print \"{CHECK_PASSED}\", so every update would be rejected"),
@@ -186,7 +195,7 @@ pub fn check_with_vendor(
             "correct the files or that command",
         )
     };
-    Ok(result.with_output(&answer_of(&output)))
+    result.with_output(&answer_of(&output))
 }
 
 /// Tests that the mail server's user can read all live files. The result is unknown if another user runs the test.

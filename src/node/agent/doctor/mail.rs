@@ -10,6 +10,7 @@ use super::console::runs_summary;
 use super::masking::mask_arguments;
 use super::{DoctorResult, Examination};
 use crate::Error;
+use crate::mail_server::shell::NodeCommand;
 use crate::mail_server::traffic::{self, CounterSource};
 use crate::probe::{NodeProbe, installed_listeners, survey};
 
@@ -27,7 +28,7 @@ pub fn check_counters(examination: &Examination<'_>) -> DoctorResult {
         format!("unset it; to get counters from {STATS_PATH}, load the script {STATS_SCRIPT}"),
     );
     let polls_console = polls_console.with_output(SUMMARY_WARNING);
-    if let CounterSource::Command(line) = &source
+    if let CounterSource::Command(NodeCommand { line, .. }) = &source
         && runs_summary(line)
     {
         return polls_console;
@@ -56,7 +57,7 @@ pub fn check_counters(examination: &Examination<'_>) -> DoctorResult {
         Ok(reading) if reading.format == CounterFormat::Console => return polls_console,
         Ok(reading) => reading,
         Err(mut error) => {
-            if let CounterSource::Command(line) = &source {
+            if let CounterSource::Command(NodeCommand { line, .. }) = &source {
                 error =
                     String::from_utf8_lossy(&mask_arguments(line, error.as_bytes())).into_owned();
             }

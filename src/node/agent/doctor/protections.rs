@@ -8,9 +8,8 @@ use ecconfigd_validation::LoadSummary;
 use serde::Serialize;
 
 use super::Examination;
-use crate::mail_server::check::{self, check_command};
-use crate::mail_server::confirm::RESTART_VARIABLE;
-use crate::mail_server::confirm::restart_commands;
+use crate::mail_server::check::{self, check_commands};
+use crate::mail_server::daemons::{Daemons, RESTART_VARIABLE};
 use crate::mail_server::reload;
 use crate::mail_server::traffic::{self, CounterSource};
 
@@ -55,7 +54,7 @@ pub fn disabled(
             format!("remove `off` from `validation` in {SETTINGS_FILE}"),
         );
     }
-    if matches!(check_command(context), Ok(None)) {
+    if check_commands(context).is_ok_and(|commands| commands.is_empty()) {
         add(
             "check",
             "new files are loaded without a check on this node",
@@ -82,7 +81,11 @@ pub fn disabled(
     if let Some(fix) = relay_fix {
         add("relay", "a change that opens a relay may not be reverted", fix);
     }
-    if restart_commands(context).is_ok_and(|commands| commands.is_empty()) {
+    let needs_person = |daemons: Daemons<'_>| {
+        daemons.abilities().is_empty()
+            || daemons.abilities().iter().any(|daemon| !daemon.can_restart)
+    };
+    if Daemons::of(context).is_ok_and(needs_person) {
         let mut fix =
             format!("set {RESTART_VARIABLE}, or `restart` in the description of a service");
         if examination.has_console() {

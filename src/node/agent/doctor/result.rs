@@ -61,6 +61,11 @@ impl DoctorResult {
         Self { status: DoctorStatus::Unknown, ..Self::passed(check, summary) }
     }
 
+    /// This result, unless it has passed.
+    pub(super) fn worse(self, other: Self) -> Self {
+        if self.status == DoctorStatus::Passed { other } else { self }
+    }
+
     /// Adds these lines to the details.
     #[must_use]
     pub fn with_details(mut self, details: impl IntoIterator<Item = String>) -> Self {

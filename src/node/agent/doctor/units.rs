@@ -4,7 +4,7 @@ use ecconfigd_momentum::assumptions::DoctorCheck;
 
 use super::{DoctorResult, Examination};
 use crate::Error;
-use crate::mail_server::confirm::HEALTH_TIMEOUT;
+use crate::mail_server::health::HEALTH_TIMEOUT;
 use crate::mail_server::shell::configured_command;
 
 /// The commands that no other check runs, because they would change or burden the mail server.
@@ -30,7 +30,9 @@ pub fn check_commands(examination: &Examination<'_>) -> Result<DoctorResult, Err
     let check = DoctorCheck::Commands;
     let fix = "describe a service instead, as in /usr/share/doc/ecconfigd/services.md";
     for variable in UNTESTED_COMMANDS.split(' ') {
-        let line = configured_command(examination.context, variable)?.unwrap_or_default();
+        let line = configured_command(examination.context, variable)?
+            .map(|command| command.line)
+            .unwrap_or_default();
         if let Some(name) = privileged_program(&line) {
             let summary = format!("{variable} runs {name}, which cannot work in eccfg's units");
             return Ok(DoctorResult::failed(check, summary, fix));

@@ -19,8 +19,8 @@ use ecconfigd_validation::{RunningTooLarge, counted, running_configuration, runn
 use super::masking::Masker;
 use super::{DoctorResult, Examination, NoAnswer};
 use crate::Error;
-use crate::mail_server::confirm::HEALTH_TIMEOUT;
 use crate::mail_server::console::{console_command, has_printed_configuration};
+use crate::mail_server::health::HEALTH_TIMEOUT;
 use crate::mail_server::shell::{answer_of, has_succeeded};
 
 const RUNNING_TIMEOUT: Duration = Duration::from_secs(60);

@@ -13,8 +13,8 @@ use ecconfigd_services::Step;
 use ecconfigd_worktree::{TreeRejection, TreeValidator, WorkingCopy};
 
 use super::console::known_product;
-use super::services::with_services;
-use super::shell::{ShellCommand, answer_of, configured_command, has_program};
+use super::services;
+use super::shell::{NodeCommand, ShellCommand, answer_of, configured_command, has_program};
 use crate::report::is_node_working_copy;
 use crate::{Context, Error};
 
@@ -29,10 +29,10 @@ pub static TIME_LIMIT: Tunable = Tunable::new("CHECK_TIMEOUT", Duration::from_se
 /// The rejected files stay live for this long at most while the mail server explains them.
 const DUMP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The command that checks new configurations on this node.
+/// The commands that check new configurations on this node.
 pub struct TreeCheck<'a> {
     context: Context<'a>,
-    command: String,
+    commands: Vec<NodeCommand>,
     /// Whether the new tree has to be installed before the command can check it.
     pub is_live: bool,
     failed_on_full_disk: Cell<bool>,
@@ -44,9 +44,10 @@ impl<'a> TreeCheck<'a> {
     /// # Errors
     /// [`Error::Refused`] if a setting is invalid, or another [`Error`] if it cannot be read.
     pub fn of(context: Context<'a>, working_copy: &WorkingCopy) -> Result<Option<Self>, Error> {
-        let Some(command) = check_command(context)? else { return Ok(None) };
+        let commands = check_commands(context)?;
+        let Some(command) = commands.last() else { return Ok(None) };
         let is_live = match context.variable(LIVE_VARIABLE)?.as_deref().map(str::trim) {
-            None | Some("") => command.contains(CHECK_PROGRAM),
+            None | Some("") => command.line.contains(CHECK_PROGRAM),
             Some("yes") => true,
             Some("no") => false,
             Some(other) => {
@@ -60,7 +61,7 @@ impl<'a> TreeCheck<'a> {
         if is_live && !is_node_working_copy(context, working_copy)? {
             return Ok(None);
         }
-        Ok(Some(Self { context, command, is_live, failed_on_full_disk: Cell::default() }))
+        Ok(Some(Self { context, commands, is_live, failed_on_full_disk: Cell::default() }))
     }
 
     /// Whether the last run has failed while the working copy's disk was full.
@@ -71,10 +72,7 @@ impl<'a> TreeCheck<'a> {
     /// Fills in the output of `failure` if the vendor's check has rejected the files without printing a reason. The
     /// vendor's dump program prints one, and has to run now, before the files are reverted.
     fn explain_silence(&self, failure: &mut NodeFailure) {
-        if !is_vendor_check(&self.command)
-            || !failure.output.is_empty()
-            || failure.exit_status.is_none()
-        {
+        if !failure.output.is_empty() || failure.exit_status.is_none() {
             return;
         }
         // Any other output is the whole configuration, with its passwords.
@@ -99,10 +97,12 @@ impl<'a> TreeCheck<'a> {
     }
 }
 
-/// The configured check, or else the mail server's own if that is installed.
-pub fn check_command(context: Context<'_>) -> Result<Option<String>, Error> {
-    let default = || has_program(context, CHECK_PROGRAM).then(|| CHECK_PROGRAM.to_owned());
-    with_services(context, Step::Check, configured_command(context, VARIABLE)?.or_else(default))
+/// The check of the services, and then the configured one, or else the mail server's own if that is installed.
+pub fn check_commands(context: Context<'_>) -> Result<Vec<NodeCommand>, Error> {
+    let vendor = NodeCommand { name: VARIABLE, line: CHECK_PROGRAM.to_owned() };
+    let default = || has_program(context, CHECK_PROGRAM).then_some(vendor);
+    let own = configured_command(context, VARIABLE)?.or_else(default);
+    Ok(services::for_all(context, Step::Check)?.into_iter().chain(own).collect())
 }
 
 /// Whether the result of a command line is that of the vendor's check.
@@ -122,22 +122,24 @@ pub fn has_accepted(command: &str, product: Product, output: &Output) -> bool {
 
 impl TreeValidator for TreeCheck<'_> {
     fn validate(&self, tree: &Path) -> Result<(), TreeRejection> {
-        let command = ShellCommand {
-            variable: Some((TREE_VARIABLE, tree)),
-            time_limit: TIME_LIMIT.get(),
-            ..ShellCommand::new(self.context, VARIABLE, &self.command)
-        };
         self.failed_on_full_disk.set(false);
         let product = known_product(self.context).unwrap_or(Product::MailServer);
-        let Err(failure) = command.run(|output| has_accepted(&self.command, product, output))
-        else {
-            return Ok(());
-        };
-        // Tested now, because deleting the rejected files frees some space.
-        let paths = self.context.host.working_copy_paths();
-        self.failed_on_full_disk.set(paths.is_ok_and(|paths| paths.is_disk_full()));
-        let mut failure = failure.at_stage(FailureStage::Check);
-        self.explain_silence(&mut failure);
-        Err(TreeRejection(failure))
+        for command in &self.commands {
+            let variable = Some((TREE_VARIABLE, tree));
+            let shell = ShellCommand { variable, ..command.shell(self.context, TIME_LIMIT.get()) };
+            let Err(failure) = shell.run(|output| has_accepted(&command.line, product, output))
+            else {
+                continue;
+            };
+            // Tested now, because deleting the rejected files frees some space.
+            let paths = self.context.host.working_copy_paths();
+            self.failed_on_full_disk.set(paths.is_ok_and(|paths| paths.is_disk_full()));
+            let mut failure = failure.at_stage(FailureStage::Check);
+            if is_vendor_check(&command.line) {
+                self.explain_silence(&mut failure);
+            }
+            return Err(TreeRejection(failure));
+        }
+        Ok(())
     }
 }

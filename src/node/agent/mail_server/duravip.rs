@@ -8,8 +8,8 @@ use ecconfigd_api::{FailureStage, NodeFailure};
 use ecconfigd_momentum::answers::is_console_error;
 use ecconfigd_momentum::assumptions::{ANNOUNCE_REQUEST, BROADCAST_REQUEST};
 
-use super::confirm::HEALTH_TIMEOUT;
 use super::console::{installed_console_command, is_manager, record_path};
+use super::health::HEALTH_TIMEOUT;
 use super::shell::{ShellCommand, answer_of};
 use crate::Context;
 

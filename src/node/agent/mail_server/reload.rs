@@ -9,8 +9,8 @@ use ecconfigd_momentum::assumptions::RELOAD_REQUEST;
 use ecconfigd_services::Step;
 
 use super::console::installed_console_command;
-use super::services::with_services;
-use super::shell::{ShellCommand, configured_command};
+use super::services;
+use super::shell::{NodeCommand, ShellCommand, configured_command};
 use crate::{AgentEvent, Context, Error};
 
 /// Overrides the reload command. Set in the process environment or the `environment` file.
@@ -28,6 +28,7 @@ pub enum ReloadError {
         failure: Box<NodeFailure>,
         awaits_start: bool,
     },
+    Install(Box<NodeFailure>),
     Hook(Box<NodeFailure>),
 }
 
@@ -46,6 +47,9 @@ impl ToMessage for ReloadError {
                     .quote(failure.details())
                     .note("this node keeps trying, also with any earlier revisions that have worked on it")
             }
+            Self::Install(failure) => Message::new("cannot install the files of a service")
+                .quote(failure.details())
+                .note("this node keeps trying"),
             Self::Hook(failure) => Message::new(format!("{HOOK} failed"))
                 .quote(failure.details())
                 .note("the files are up to date, and the next pull retries the hook"),
@@ -55,21 +59,24 @@ impl ToMessage for ReloadError {
 
 impl ReloadError {
     pub(crate) fn failure(&self) -> &NodeFailure {
-        let (Self::Load { failure, .. } | Self::Hook(failure)) = self;
+        let (Self::Load { failure, .. } | Self::Install(failure) | Self::Hook(failure)) = self;
         failure
     }
 }
 
-/// `None` if no command is configured and the mail server's console is not installed.
+/// The command line with which a person reloads all daemons. `None` if the node has none.
 pub fn reload_command(context: Context<'_>) -> Result<Option<String>, Error> {
-    with_services(context, Step::Reload, own_reload_command(context)?)
+    let commands = [services::for_all(context, Step::Reload)?, own_reload_command(context)?];
+    let lines = commands.into_iter().flatten().map(|command| command.line);
+    Ok(lines.reduce(|first, second| format!("{first}; {second}")))
 }
 
 /// The command for a mail server that reads the working copy itself.
-pub fn own_reload_command(context: Context<'_>) -> Result<Option<String>, Error> {
+pub fn own_reload_command(context: Context<'_>) -> Result<Option<NodeCommand>, Error> {
     match configured_command(context, VARIABLE)? {
         Some(command) => Ok(Some(command)),
-        None => installed_console_command(context, RELOAD_REQUEST),
+        None => Ok(installed_console_command(context, RELOAD_REQUEST)?
+            .map(|line| NodeCommand { name: VARIABLE, line })),
     }
 }
 

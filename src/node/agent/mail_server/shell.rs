@@ -22,22 +22,38 @@ use nix::sys::signal::{SIGKILL, killpg};
 use nix::unistd::{Pid, setsid};
 use rustix::fs::{MemfdFlags, memfd_create};
 
-use super::services::command_name;
 use crate::assignment::is_trial_withdrawn;
 use crate::redaction::redactor;
 use crate::{Context, Error};
 
 /// A command that runs longer is killed, along with its process group.
-const TIMEOUT: Duration = Duration::from_secs(120);
+pub const TIMEOUT: Duration = Duration::from_secs(120);
 /// How often a server is polled for [`ShellCommand::ends_with_trial`].
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Absolute, so that the child's `PATH` cannot choose it.
 const SHELL: &str = "/bin/sh";
 
+/// A command line, and its [name](ShellCommand::name).
+#[derive(Clone, Debug)]
+pub struct NodeCommand {
+    pub name: &'static str,
+    pub line: String,
+}
+
+impl NodeCommand {
+    pub fn shell<'a>(&'a self, context: Context<'a>, time_limit: Duration) -> ShellCommand<'a> {
+        ShellCommand { time_limit, ..ShellCommand::new(context, self.name, &self.line) }
+    }
+}
+
 /// The command in `variable`, unless that is unset or empty.
-pub fn configured_command(context: Context<'_>, variable: &str) -> Result<Option<String>, Error> {
-    Ok(context.variable(variable)?.filter(|command| !command.trim().is_empty()))
+pub fn configured_command(
+    context: Context<'_>,
+    variable: &'static str,
+) -> Result<Option<NodeCommand>, Error> {
+    let line = context.variable(variable)?.filter(|line| !line.trim().is_empty());
+    Ok(line.map(|line| NodeCommand { name: variable, line }))
 }
 
 /// Whether one of the mail server's programs is installed. A user's checkout never runs them.
@@ -111,7 +127,6 @@ impl From<io::Error> for CommandFailureCause {
 impl<'a> ShellCommand<'a> {
     /// Creates a command with no input and a two-minute timeout.
     pub fn new(context: Context<'a>, name: &'a str, line: &'a str) -> Self {
-        let name = command_name(name, line);
         Self {
             context,
             name,

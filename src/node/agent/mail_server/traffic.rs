@@ -20,8 +20,8 @@ use serde::{Deserialize, Serialize};
 
 use super::console::is_manager;
 use super::loaded::last_loaded;
-use super::services::with_services;
-use super::shell::{ShellCommand, configured_command};
+use super::services;
+use super::shell::{NodeCommand, configured_command};
 use crate::probe::is_own_address;
 use crate::redaction::redactor;
 use crate::state::AgentState;
@@ -39,8 +39,6 @@ const RELOAD_TIMEOUT: Duration = Duration::from_secs(1);
 const LOCK_RETRY: Duration = Duration::from_millis(10);
 /// The minimum time between two readings.
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
-/// How soon the sampler notices that a rollout has started.
-const DEMAND_INTERVAL: Duration = Duration::from_secs(2);
 /// When a node that has no traffic to report yet reports again.
 const FIRST_REPORT: Duration = Duration::from_secs(12);
 
@@ -58,8 +56,8 @@ struct StoredHistory {
 
 /// Where the counters come from.
 pub enum CounterSource {
-    /// The command line in [`VARIABLE`].
-    Command(String),
+    /// The command in [`VARIABLE`], or that of a service.
+    Command(NodeCommand),
     /// The listener for Momentum's HTTP API.
     Stats(SocketAddr),
 }
@@ -71,9 +69,9 @@ impl CounterSource {
         context: Context<'_>,
         stats_listener: impl FnOnce() -> Option<SocketAddr>,
     ) -> Option<Self> {
-        let of_services = with_services(context, Step::Metrics, None).ok()?;
-        if let Some(line) = configured_command(context, VARIABLE).ok()?.or(of_services) {
-            return Some(Self::Command(line));
+        let of_services = services::for_all(context, Step::Metrics).ok()?;
+        if let Some(command) = configured_command(context, VARIABLE).ok()?.or(of_services) {
+            return Some(Self::Command(command));
         }
         // An address of another machine would report that machine's mail.
         let listener = stats_listener().filter(|listener| is_own_address(listener.ip()))?;
@@ -87,10 +85,9 @@ impl CounterSource {
                 Ok(body) => Ok(body.to_vec()),
                 Err(error) => Err(format!("{self} {error}")),
             },
-            Self::Command(line) => {
-                let command =
-                    ShellCommand { time_limit, ..ShellCommand::new(context, VARIABLE, line) };
-                let output = command.run(|output| output.status.success());
+            Self::Command(command) => {
+                let output =
+                    command.shell(context, time_limit).run(|output| output.status.success());
                 let output = output.map_err(|failure| failure.at_stage(FailureStage::Unknown));
                 Ok(output.map_err(|failure| failure.without_secrets().last_line())?.stdout)
             }
@@ -263,7 +260,7 @@ pub fn sample(context: Context<'_>) -> Duration {
             let interval = counters.demand.sample_interval();
             let start = Instant::now();
             let remaining = counters.read_if_due(interval);
-            remaining.saturating_sub(start.elapsed()).clamp(LOCK_RETRY, DEMAND_INTERVAL)
+            remaining.saturating_sub(start.elapsed()).max(LOCK_RETRY)
         }
         None => TrafficDemand::default().sample_interval(),
     }

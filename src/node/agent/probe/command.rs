@@ -28,7 +28,7 @@ pub struct ProbeCommand<'a> {
 impl<'a> ProbeCommand<'a> {
     /// `None` if there is none. An invalid `environment` file is reported as the node's failure.
     pub fn of(context: Context<'a>) -> Option<Self> {
-        let line = configured_command(context, VARIABLE).ok()??;
+        let line = configured_command(context, VARIABLE).ok()??.line;
         Some(Self { context, line })
     }
 

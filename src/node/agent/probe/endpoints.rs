@@ -14,8 +14,8 @@ use ecconfigd_worktree::WorkingCopy;
 
 use crate::assignment::commits_of;
 use crate::mail_server::console::is_manager;
-use crate::mail_server::services::with_services;
-use crate::mail_server::shell::{ShellCommand, configured_command};
+use crate::mail_server::services;
+use crate::mail_server::shell::configured_command;
 use crate::node::profile::own_profile;
 use crate::node::site::CommittedFiles;
 use crate::{Context, Error};
@@ -80,15 +80,17 @@ impl NodeProbe {
 /// If the command fails, or prints something else.
 pub fn installed_listeners(context: Context<'_>) -> Result<Option<Vec<SmtpListener>>, Error> {
     let own = configured_command(context, LISTENERS_VARIABLE)?;
-    let Some(line) = with_services(context, Step::Listeners, own)? else { return Ok(None) };
     let refuse =
         |cause: String| Error::refused(format!("{LISTENERS_VARIABLE} failed: {cause}"), []);
-    let command = ShellCommand::new(context, LISTENERS_VARIABLE, &line);
-    let output = ShellCommand { time_limit: LISTENERS_TIMEOUT, ..command }
-        .run(|output| output.status.success())
-        .map_err(|failure| refuse(failure.at_stage(FailureStage::Probe).truncated().cause()))?;
-    let listeners = parse_listeners(&String::from_utf8_lossy(&output.stdout));
-    listeners.map(Some).map_err(|error| refuse(error.to_string()))
+    let mut found: Option<Vec<_>> = None;
+    for command in services::for_all(context, Step::Listeners)?.into_iter().chain(own) {
+        let output = (command.shell(context, LISTENERS_TIMEOUT))
+            .run(|output| output.status.success())
+            .map_err(|failure| refuse(failure.at_stage(FailureStage::Probe).truncated().cause()))?;
+        let listeners = parse_listeners(&String::from_utf8_lossy(&output.stdout));
+        found.get_or_insert_default().extend(listeners.map_err(|error| refuse(error.to_string()))?);
+    }
+    Ok(found)
 }
 
 /// This node's ESMTP listeners in the committed files of a release.

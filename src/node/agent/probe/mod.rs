@@ -22,6 +22,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use ecconfigd_api::{Assignment, FailureStage, NodeFailure, ProbeRules, ReleaseId, SmtpListener};
+use ecconfigd_fleet::node::HealthCheck;
 use ecconfigd_fleet::probe::{
     CheckResult, MAX_REPLY_TIMEOUT, ProbeBaseline, ProbeRound, ProbeStrikes, ProbeTarget,
     ProbeVerdict, ROUND_INTERVAL, targets,
@@ -35,7 +36,6 @@ use self::endpoints::committed_listeners;
 pub use self::endpoints::{NodeProbe, installed_listeners};
 pub use self::smtp::is_own_address;
 use crate::mail_server::traffic::MailCounters;
-use crate::monitor::HealthCheck;
 use crate::redaction::redactor;
 use crate::{Context, Error};
 
@@ -191,7 +191,9 @@ fn verify_sessions(context: Context<'_>, baseline: &ProbeBaseline) -> HealthChec
             ProbeVerdict::Passed => return HealthCheck::Passed,
             ProbeVerdict::Repeat => sleep(ROUND_INTERVAL.saturating_sub(start.elapsed())),
             ProbeVerdict::Failed(output) => return HealthCheck::ProbeFailed(probe_failure(output)),
-            ProbeVerdict::Unavailable(output) => return HealthCheck::Failed(probe_failure(output)),
+            ProbeVerdict::Unavailable(output) => {
+                return HealthCheck::Failed(Vec::new(), probe_failure(output));
+            }
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The end of a run: its result, its closing messages and the cleanup.
 
 use ecconfigd_api::{NodeFailure, NodeHealth};
-use ecconfigd_fleet::node::NodeTree;
+use ecconfigd_fleet::node::{NodeHost, NodeMemory, NodeTree, RunEnd};
 use ecconfigd_worktree::{Snapshots, TreeId};
 
 use super::{Run, secrets};
@@ -16,24 +16,32 @@ use crate::update::UpdateResult;
 use crate::{AgentEvent, Error};
 
 impl Run<'_> {
-    /// Ends a run that has no action left. `unchanged` is its result if it has done nothing.
-    pub(super) fn conclude(mut self, unchanged: UpdateResult) -> Result<UpdateResult, Error> {
+    /// Ends a run that has no action left.
+    pub(super) fn conclude(
+        mut self,
+        memory: &NodeMemory,
+        end: RunEnd<Error>,
+    ) -> Result<UpdateResult, Error> {
+        let unchanged = if end.is_waiting { UpdateResult::Waiting } else { UpdateResult::UpToDate };
         let context = self.update.context;
         // A health check alone neither retries nor resolves what the last update has left.
         let is_update = self.remote.is_some() || self.events.has_acted;
-        let mut result = self.result();
-        self.show_outcome();
-        self.retry_announcement();
+        let mut result = self.result(memory, end.obstacle);
+        self.show_outcome(memory);
+        self.retry_announcement(memory);
 
-        let is_loaded = self.memory.loaded().is_some() || !self.has_mail_server();
+        let is_loaded = memory.loaded().is_some() || !self.has_mail_server();
         if is_update
             && is_loaded
-            && !self.memory.assignment().is_held
+            && !memory.assignment().is_held
             && !self.state.hook_paths.is_empty()
         {
             // Stored first, so that a crash in the hook repeats the hook and not the update.
-            let stored = self.store();
-            let hook = self.run_hook().map_err(|failure| Error::from(ReloadError::Hook(failure)));
+            let stored = self.store(memory);
+            let hook = self
+                .run_hook()
+                .map(drop)
+                .map_err(|failure| Error::from(ReloadError::Hook(failure)));
             match (&result, hook) {
                 (Err(_), Err(error)) => context.emit(AgentEvent::HookFailed(&error)),
                 (_, hook) => result = result.and(hook).and(stored),
@@ -45,18 +53,18 @@ impl Run<'_> {
             let error = result.as_ref().err().filter(|error| !error.is_server_specific());
             record_failure(&mut self.state, error);
         }
-        self.track_found_edits();
+        self.track_found_edits(memory);
         self.state.restart.take_if(|pending| pending.is_done());
-        match self.store() {
-            Ok(()) => self.clean_up(),
+        match self.store(memory) {
+            Ok(()) => self.clean_up(memory),
             Err(error) if self.events.has_acted && self.has_mail_server() => {
                 result = result.and(Err(error))
             }
             Err(error) => tracing::debug!("{error}"),
         }
-        self.update.is_watched.set(
-            self.has_mail_server() && (self.memory.is_watching() || !self.memory.is_settled()),
-        );
+        self.update
+            .is_watched
+            .set(self.has_mail_server() && (memory.is_watching() || !memory.is_settled()));
 
         match result {
             Err(error @ Error::Rejected { is_repeat: false, .. }) => {
@@ -77,12 +85,11 @@ impl Run<'_> {
     }
 
     /// The most important error of the run.
-    fn result(&mut self) -> Result<(), Error> {
+    fn result(&mut self, memory: &NodeMemory, obstacle: Option<Error>) -> Result<(), Error> {
         let context = self.update.context;
-        let obstacle = self.events.obstacle.take();
         // The failure of an earlier run stands until a trial passes.
-        let earlier = self.state.failure_details.clone().filter(|_| !self.memory.is_settled());
-        let awaits_start = self.memory.awaits_start();
+        let earlier = self.state.failure_details.clone().filter(|_| !memory.is_settled());
+        let awaits_start = memory.awaits_start();
         let load_failure =
             self.events.load_failure.take().or(earlier.filter(|_| self.has_mail_server()));
         let load_error =
@@ -92,24 +99,30 @@ impl Run<'_> {
             for error in load_error.iter().chain(&obstacle) {
                 context.emit(AgentEvent::Failed(error));
             }
-            return Err(self.rejection(tree, failure, false));
+            return Err(self.rejection(memory, tree, failure, false));
         }
         if let Some(error) = obstacle.or(load_error) {
             return Err(error);
         }
-        if self.remote.is_none() || self.memory.assignment().is_held {
+        if self.remote.is_none() || memory.assignment().is_held {
             return Ok(());
         }
-        let Some(assigned) = self.memory.assigned_tree() else { return Ok(()) };
-        if self.memory.has_rejected_assignment(self.has_mail_server()) {
-            return Err(self.rejection(assigned, self.state.cause(&self.memory), true));
+        let Some(assigned) = memory.assigned_tree() else { return Ok(()) };
+        if memory.has_rejected_assignment(self.has_mail_server()) {
+            return Err(self.rejection(memory, assigned, self.state.cause(memory), true));
         }
         Ok(())
     }
 
-    fn rejection(&self, tree: NodeTree, failure: NodeFailure, is_repeat: bool) -> Error {
-        let assignment = self.memory.assignment();
-        let mut rejection = UpdateRejection::new(failure, self.incoming(tree));
+    fn rejection(
+        &self,
+        memory: &NodeMemory,
+        tree: NodeTree,
+        failure: NodeFailure,
+        is_repeat: bool,
+    ) -> Error {
+        let assignment = memory.assignment();
+        let mut rejection = UpdateRejection::new(failure, self.incoming(memory, tree));
         rejection.is_reverted = self.live.tree.files != tree.files;
         if tree.release != assignment.stable {
             rejection.rollout = Some(self.working_copy.own_checkout().subcluster.clone());
@@ -119,18 +132,18 @@ impl Run<'_> {
     }
 
     /// The revisions that `tree` adds to what the node runs without it.
-    pub(super) fn incoming(&self, tree: NodeTree) -> IncomingRevisions {
-        let snapshots = self.memory.snapshots().map(|(snapshot, _)| snapshot);
-        let mut known = [self.memory.current()].into_iter().chain(snapshots);
+    pub(super) fn incoming(&self, memory: &NodeMemory, tree: NodeTree) -> IncomingRevisions {
+        let snapshots = memory.snapshots().map(|(snapshot, _)| snapshot);
+        let mut known = [memory.current()].into_iter().chain(snapshots);
         let other = known.find(|other| other.files != tree.files);
-        let before = other.map_or(self.memory.assignment().stable, |other| other.release);
+        let before = other.map_or(memory.assignment().stable, |other| other.release);
         IncomingRevisions::between(self.working_copy, before.id(), tree.release.id())
     }
 
     /// Shows the closing messages of a run.
-    fn show_outcome(&mut self) {
+    fn show_outcome(&mut self, memory: &NodeMemory) {
         let context = self.update.context;
-        let assignment = self.memory.assignment();
+        let assignment = memory.assignment();
         if let Some(directory) = self.directory.as_ref().filter(|_| self.events.has_replaced_tree) {
             context.emit(AgentEvent::TreeReplaced { working_copy: self.working_copy, directory });
         }
@@ -142,20 +155,16 @@ impl Run<'_> {
         }
         // An automatic update stays silent, because the timer would print this every minute.
         if self.update.shows_unchanged() && self.remote.is_some() && !self.events.has_acted {
-            if self.memory.is_assigned(self.memory.current()) || assignment.is_held {
+            if memory.is_assigned(memory.current()) || assignment.is_held {
                 context.emit(AgentEvent::AtRevisions(&heads_at(
                     self.working_copy,
                     self.live.tree.release,
                 )));
             }
-            let is_left_out =
-                !assignment.is_held && !self.memory.is_assigned(self.memory.current());
-            let facts = self.facts();
+            let is_left_out = !assignment.is_held && !memory.is_assigned(memory.current());
+            let live = self.live(memory);
             if is_left_out
-                && self
-                    .memory
-                    .assigned_tree()
-                    .is_some_and(|tree| self.memory.is_templates(tree, &facts))
+                && memory.assigned_tree().is_some_and(|tree| memory.is_templates(tree, &live))
             {
                 context.emit(AgentEvent::TemplatesNotLoaded);
             }
@@ -174,8 +183,8 @@ impl Run<'_> {
 
     /// Follows the found edits while a person prepares their commit. Only a stable release ends them, because a
     /// rollout may still be stopped.
-    fn track_found_edits(&mut self) {
-        if self.live.tree.release != self.memory.assignment().stable {
+    fn track_found_edits(&mut self, memory: &NodeMemory) {
+        if self.live.tree.release != memory.assignment().stable {
             return;
         }
         let state = &mut self.state;
@@ -185,10 +194,9 @@ impl Run<'_> {
     }
 
     /// Repeats a DuraVIP announcement that is still due after a reload.
-    fn retry_announcement(&self) {
+    fn retry_announcement(&self, memory: &NodeMemory) {
         let context = self.update.context;
-        let is_running =
-            self.memory.loaded().is_some() && self.memory.health() == NodeHealth::Healthy;
+        let is_running = memory.loaded().is_some() && memory.health() == NodeHealth::Healthy;
         // The load has already reported the failure, and the node's report keeps showing it.
         if is_running
             && duravip::is_due(context)
@@ -199,20 +207,19 @@ impl Run<'_> {
     }
 
     /// Deletes what the stored state no longer needs, and passes on what the run has found out.
-    fn clean_up(&mut self) {
-        if let Some(loaded) = self.memory.loaded()
+    fn clean_up(&mut self, memory: &NodeMemory) {
+        if let Some(loaded) = memory.loaded()
             && let Some(counters) = MailCounters::of(self.update.context)
         {
-            counters
-                .follow_release(loaded.release.id(), Some(self.memory.assignment().stable.id()));
+            counters.follow_release(loaded.release.id(), Some(memory.assignment().stable.id()));
         }
-        let kept = Vec::from_iter(self.memory.snapshots().map(|(_, copy)| TreeId(copy)));
+        let kept = Vec::from_iter(memory.snapshots().map(|(_, copy)| TreeId(copy)));
         if let Err(error) = Snapshots::of(self.working_copy, self.lock)
             .and_then(|snapshots| snapshots.retain(&kept))
         {
             tracing::debug!("cannot delete old snapshots: {error}");
         }
-        secrets::prune(self);
+        secrets::prune(self, memory);
         if self.events.has_acted {
             combine_packs(self.working_copy);
         }

@@ -1,5 +1,6 @@
 //! The steps of a run that fetch, repair and prune the plaintexts of secrets.
 
+use ecconfigd_fleet::node::NodeMemory;
 use ecconfigd_worktree::SecretCache;
 use git2::Oid;
 
@@ -20,8 +21,8 @@ pub(super) fn fetch_for(run: &mut Run<'_>, commits: &[Oid]) -> Result<(), Error>
 }
 
 /// Fetches the missing plaintexts of the checked-out secrets, and rewrites the files that do not match them. If any
-/// file changes, a load and the hook become due.
-pub(super) fn repair(run: &mut Run<'_>) -> Result<(), Error> {
+/// file changes, it sets `has_written`, and the hook becomes due.
+pub(super) fn repair(run: &mut Run<'_>, has_written: &mut bool) -> Result<(), Error> {
     let context = run.update.context;
     let Some(remote) = run.remote.as_deref_mut().filter(|_| !run.working_copy.is_moving()) else {
         return Ok(());
@@ -36,7 +37,7 @@ pub(super) fn repair(run: &mut Run<'_>) -> Result<(), Error> {
     let repaired = run.working_copy.editor(run.lock).sync_secrets()?;
     if !repaired.is_empty() {
         context.emit(AgentEvent::PlaintextsRepaired(&repaired));
-        run.memory.record_write();
+        *has_written = true;
         if run.commands.hook.is_some() {
             run.state.queue_for_hook(repaired.iter());
         }
@@ -45,13 +46,13 @@ pub(super) fn repair(run: &mut Run<'_>) -> Result<(), Error> {
 }
 
 /// Deletes the plaintexts that the node can no longer need. Their hashes stay, for redaction.
-pub(super) fn prune(run: &Run<'_>) {
+pub(super) fn prune(run: &Run<'_>, memory: &NodeMemory) {
     let paths = &run.working_copy.paths;
     if !SecretCache::of(paths).exists() {
         return;
     }
-    let known = run.memory.known_trees().map(|tree| tree.release);
-    let releases = known.chain([run.memory.assignment().stable]);
+    let known = memory.known_trees().map(|tree| tree.release);
+    let releases = known.chain([memory.assignment().stable]);
     let commits =
         Vec::from_iter(releases.map(|release| commits_of(run.working_copy, release.id())));
     let retire = |unused: &[Vec<u8>]| redaction::retire(paths, unused);

@@ -1,15 +1,15 @@
 //! Starts the state of a node whose directory already had files.
 
-use ecconfigd_fleet::node::{NodeMemory, NodeTree};
+use ecconfigd_fleet::node::{HealthCheck, NodeMemory, NodeTree};
 use ecconfigd_worktree::{Snapshots, TreeId, WorkingCopy, WorkingCopyLock, committed_files_id};
 use git2::Oid;
 
 use crate::assignment::commits_of;
-use crate::mail_server::confirm::MailServer;
+use crate::mail_server::daemons::Daemons;
 use crate::mail_server::reload;
 use crate::node::moment;
-use crate::run::live::ScannedDirectory;
 use crate::state::AgentState;
+use crate::state::live::ScannedDirectory;
 use crate::{Context, Error};
 
 /// Records that the mail server runs the files that a bootstrap or a takeover has found, if it is healthy. Their
@@ -26,9 +26,9 @@ pub fn first_contact(
     commits: &[Oid],
 ) -> Result<(), Error> {
     // The first pull reports an invalid `environment` file.
-    let mail_server = MailServer::of(context).ok().flatten();
     let is_running = reload::is_enabled(context).unwrap_or(false)
-        && mail_server.is_some_and(|mail_server| mail_server.check_health().is_ok());
+        && Daemons::of(context)
+            .is_ok_and(|daemons| matches!(daemons.check_health(), HealthCheck::Passed));
     let snapshot = snapshot.filter(|_| is_running);
     Snapshots::of(working_copy, lock)?.retain(snapshot.as_slice())?;
 

@@ -4,6 +4,7 @@
 //! not lock the working copy also write to it, so each change locks the directory and rereads the record first.
 
 mod first_contact;
+pub mod live;
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -23,9 +24,9 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 pub use self::first_contact::first_contact;
+use self::live::ScannedDirectory;
 use crate::Error;
 use crate::mail_server::restart::PendingRestart;
-use crate::run::live::ScannedDirectory;
 
 const FILE: &str = "state.json";
 /// The format of this file, and of everything else that eccfg stores for a node's working copy.
@@ -167,6 +168,14 @@ impl AgentState {
             );
         }
         cause
+    }
+
+    /// The checks of the SMTP probe that have to keep passing, while the node watches the candidate of a wave.
+    pub(crate) fn guarded_checks(&self) -> Option<&ProbeBaseline> {
+        let memory = self.memory.as_ref()?;
+        self.probe_guard
+            .as_deref()
+            .filter(|_| memory.is_watching() && memory.assignment().is_in_wave)
     }
 
     /// What the last assignment has requested about the mail traffic.

@@ -26,6 +26,7 @@ use parking_lot::{RwLock, RwLockReadGuard};
 use tokio::signal::unix::{SignalKind, signal};
 
 use self::jitter::{RetryDelays, at_least_half, up_to};
+use self::periodic::{MAX_PAUSE, wake_all};
 use super::drift::expire_scan;
 use super::heads::poll_heads;
 use super::monitor::{self, Finding};
@@ -45,8 +46,8 @@ const MIN_WAIT: Duration = Duration::from_secs(1);
 const WATCHED_WAIT: Duration = Duration::from_secs(20);
 /// The long-poll timeout on an impaired server.
 const IMPAIRED_WAIT: Duration = Duration::from_secs(20);
-/// How often to test whether a health check is due.
-const HEALTH_TICK: Duration = Duration::from_millis(500);
+/// The shortest time between health checks, in case their time cannot be recorded.
+const MIN_HEALTH_PAUSE: Duration = Duration::from_millis(500);
 /// The delay before retrying a postponed or failed update.
 const UPDATE_RETRY: Duration = Duration::from_secs(60);
 /// The delay while the node waits for a repair of its `environment` file.
@@ -57,8 +58,6 @@ const UPDATES_PER_OPENING: u32 = 16;
 const POLL_INTERVAL: Duration = Duration::from_secs(60);
 /// When a server stops, its nodes spread their reconnects randomly over this period.
 const RECONNECT_SPREAD: Duration = Duration::from_secs(5);
-/// How often to test whether the probe results in the node's report are out of date.
-const PROBE_STATUS_INTERVAL: Duration = Duration::from_secs(2);
 
 const MODE: UpdateMode = UpdateMode {
     is_automatic: true,
@@ -116,6 +115,7 @@ pub fn watch(context: Context<'_>, shutdown: Shutdown, new_host: NewHost<'_>) ->
                 return Err(error);
             }
         }
+        wake_all();
         thread::sleep(retry_delays.next());
     }
 }
@@ -126,41 +126,48 @@ fn start_checks(
     new_host: NewHost<'_>,
     shutdown: &Shutdown,
 ) -> Result<(), Error> {
-    let health = monitor_task(monitor::check_health, HEALTH_TICK, shutdown.clone());
-    periodic::spawn(context, new_host, "health", health)?;
-    let probe = monitor_task(monitor::probe, ROUND_INTERVAL, shutdown.clone());
-    periodic::spawn(context, new_host, "probe", probe)?;
+    let mut act = finding_handler(shutdown.clone());
+    periodic::spawn(context, new_host, "health", move |context| {
+        let mut pause = monitor::until_health_check(context);
+        if pause == Some(Duration::ZERO) {
+            act(context, monitor::check_health(context));
+            pause = monitor::until_health_check(context).map(|pause| pause.max(MIN_HEALTH_PAUSE));
+        }
+        pause.unwrap_or(MAX_PAUSE)
+    })?;
+    let mut act = finding_handler(shutdown.clone());
+    periodic::spawn(context, new_host, "probe", move |context| {
+        if !monitor::is_probing(context) {
+            return MAX_PAUSE;
+        }
+        let start = Instant::now();
+        act(context, monitor::probe(context));
+        // Sleeps, because a wakeup must not shorten the time between two rounds.
+        thread::sleep(ROUND_INTERVAL.saturating_sub(start.elapsed()));
+        Duration::ZERO
+    })?;
     periodic::spawn(context, new_host, "probe-status", |context| {
-        if status::refresh(context) { PROBE_STATUS_INTERVAL } else { UPDATE_RETRY }
+        if status::refresh(context) { MAX_PAUSE } else { UPDATE_RETRY }
     })
 }
 
-/// A periodic task that runs `check` and acts on what it finds.
-fn monitor_task(
-    check: fn(Context<'_>) -> Option<Finding>,
-    interval: Duration,
-    shutdown: Shutdown,
-) -> impl FnMut(Context<'_>) -> Duration {
+/// Returns a function that acts on what a check has found.
+fn finding_handler(shutdown: Shutdown) -> impl FnMut(Context<'_>, Option<Finding>) {
     let mut last_error = None;
-    move |context| {
-        let start = Instant::now();
-        if let Some(finding) = check(context) {
-            // A signal must not end the process in the middle of a revert.
-            let _postponed = shutdown.postpone();
-            match finding.act(context, MODE) {
-                Ok(_) => last_error = None,
-                Err(error) => {
-                    report_disk_error(context, &error);
-                    // A lasting error would otherwise be printed in every round.
-                    let text = Some(error.to_string());
-                    if text != last_error || matches!(error, Error::Rejected { .. }) {
-                        context.emit(AgentEvent::Failed(&error));
-                    }
-                    last_error = text;
-                }
+    move |context, finding| {
+        let Some(finding) = finding else { return };
+        // A signal must not end the process in the middle of a revert.
+        let _postponed = shutdown.postpone();
+        let result = finding.act(context, MODE);
+        if let Err(error) = &result {
+            report_disk_error(context, error);
+            // A lasting error would otherwise be printed in every round.
+            if Some(error.to_string()) != last_error || matches!(error, Error::Rejected { .. }) {
+                context.emit(AgentEvent::Failed(error));
             }
         }
-        interval.saturating_sub(start.elapsed())
+        last_error = result.err().map(|error| error.to_string());
+        wake_all();
     }
 }
 
@@ -395,6 +402,7 @@ impl Watch<'_> {
             heads.iter().any(|head| head.name == working_copy.own_checkout().subcluster);
         let heads = is_usable.then(|| heads.to_vec());
         let result = update.run(remote, working_copy, heads, OlderRevision::Rejected);
+        wake_all();
 
         // An error that is returned ends the connection. Those that a new one cannot fix are reported here.
         let next_check = update.is_watched.get().then_some(WATCHED_WAIT);

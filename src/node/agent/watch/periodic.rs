@@ -3,11 +3,25 @@
 use std::thread;
 use std::time::Duration;
 
+use parking_lot::{Condvar, Mutex};
+
 use super::NewHost;
 use crate::node::environment::NodeEnvironment;
 use crate::{Context, Error};
 
-/// Runs `task` until the process exits. It returns the delay before its next run.
+/// The longest pause of a task, and so how late it notices what another eccfg has done.
+pub const MAX_PAUSE: Duration = Duration::from_secs(20);
+
+/// Counts the calls of [`wake_all`].
+static WAKEUPS: (Mutex<u64>, Condvar) = (Mutex::new(0), Condvar::new());
+
+/// Ends the pause of each task, because the node's state has changed.
+pub fn wake_all() {
+    *WAKEUPS.0.lock() += 1;
+    WAKEUPS.1.notify_all();
+}
+
+/// Runs `task` until the process exits. It returns the pause before its next run, which [`wake_all`] can end.
 ///
 /// Each task has its own thread and host, so that neither a slow task nor an unreachable server delays another one.
 /// It shares state with updates only through files, as a separate eccfg would.
@@ -23,11 +37,10 @@ pub fn spawn(
         let _exit = ExitOnPanic;
         loop {
             let environment = NodeEnvironment::default();
-            thread::sleep(task(Context {
-                layout: &layout,
-                environment: Some(&environment),
-                host: &*host,
-            }));
+            let seen = *WAKEUPS.0.lock();
+            let pause =
+                task(Context { layout: &layout, environment: Some(&environment), host: &*host });
+            WAKEUPS.1.wait_while_for(&mut WAKEUPS.0.lock(), |count| *count == seen, pause);
         }
     };
     match thread::Builder::new().name(name.into()).spawn(repeat) {

@@ -26,17 +26,15 @@ const TIMEOUT: Duration = Duration::from_secs(118);
 /// The output, or the text of the error.
 type Response = Result<String, String>;
 
-pub fn run(session: &Session, action: &str) -> Result<(), Error> {
-    let step =
+pub fn run(session: &Session, action: &str, names: Vec<String>) -> Result<(), Error> {
+    let step: Step =
         action.parse().map_err(|_| Error::usage(format!("unknown action {action:?}"), []))?;
-    let services = ManagedService::adopted(&session.layout).map_err(Error::Refused)?;
+    let services = ManagedService::select(&session.layout, &names).map_err(Error::Refused)?;
     if services.is_empty() {
         return Err(Error::refused("this node has no services", ["see `eccfg help adopt`"]));
     }
     let mut sources = ServiceFiles::default();
-    if matches!(step, Step::Check | Step::Reload | Step::Restart)
-        && services.iter().any(ManagedService::has_files)
-    {
+    if step.needs_files() && services.iter().any(ManagedService::has_files) {
         let tree =
             std::env::var_os(TREE_VARIABLE).map_or(session.layout.working_copy(), PathBuf::from);
         let node = known_name(session.agent())?.unwrap_or_default();
@@ -44,14 +42,14 @@ pub fn run(session: &Session, action: &str) -> Result<(), Error> {
     }
 
     // An update holds the lock, and knows what it loads. Anybody else may load an edit that no scan will find.
-    if matches!(step, Step::Reload | Step::Restart)
+    if matches!(step, Step::Install | Step::Reload | Step::Restart)
         && let Ok(paths) = session.paths()
         && let Ok(Some(lock)) = WorkingCopyLock::try_acquire(&paths)
     {
         record_write(&paths, &lock);
     }
 
-    let request = HelperRequest { step, sources };
+    let request = HelperRequest { step, services: names, sources };
     // With `--root`, eccfg keeps the caller's privileges.
     let output = if session.layout.is_system() {
         send(session, &request)?.map_err(|text| Message::decode(&text))

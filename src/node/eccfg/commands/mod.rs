@@ -70,7 +70,7 @@ pub fn run(
         printer.record(|result| doctor::run(session, bundle.as_deref(), result))?;
         return Ok(Completion::Done);
     }
-    if matches!(&command, EccfgCommand::Helper { action } if action == helper::SERVE) {
+    if matches!(&command, EccfgCommand::Helper { action, .. } if action == helper::SERVE) {
         return helper::serve(session).map(|()| Completion::Done);
     }
 
@@ -335,7 +335,7 @@ fn dispatch(
         },
         EccfgCommand::Drift { wanted } => nodes::drift(session, wanted.as_deref(), printer)?,
         EccfgCommand::Rollout(options) => rollout::run(session, &options, printer)?,
-        EccfgCommand::Helper { action } => helper::run(session, &action)?,
+        EccfgCommand::Helper { action, services } => helper::run(session, &action, services)?,
         EccfgCommand::Doctor { .. } | EccfgCommand::Adopt { .. } => {
             unreachable!("it has begun before the switch of users")
         }

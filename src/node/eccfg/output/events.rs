@@ -147,7 +147,7 @@ pub fn print_event(
                      {BROADCAST_REQUEST} {ANNOUNCE_REQUEST}`"
                 )),
         ),
-        AgentEvent::Restarting => output.info("Restarting the mail server."),
+        AgentEvent::Restarting(service) => output.info(format_args!("Restarting {}.", service.unwrap_or("the mail server"))),
         AgentEvent::RestartNeeded { reason } => {
             warn_and_log(output, format!("restart the mail server to apply {reason}"))
         }

@@ -1,7 +1,7 @@
-//! A mail server, its live directory, and what each release does to it.
+//! A mail server, its live directory, and what each release does to it. A second daemon may run beside it.
 
 use ecconfigd_api::{NumberedCommit, Release};
-use ecconfigd_fleet::node::{NodeTree, TreeEdits};
+use ecconfigd_fleet::node::{Daemon, NodeTree, TreeEdits};
 use ecconfigd_git::protocol::Id;
 
 /// What `eccfg bootstrap` finds.
@@ -32,20 +32,54 @@ pub enum Effect {
     /// They pass the health check, but lack the site's configuration.
     Templates,
     Good,
+    /// It passes the health check, but relays for anybody, which only the probe finds.
+    Open,
     /// It dies within the bake time.
     Late,
     /// It dies at the load.
     Bad,
     /// It keeps running its previous files, and does not start with these.
     Refused,
+    /// The same, but the configuration check finds them.
+    Invalid,
+}
+
+/// The daemon that runs beside the one on which the files have their effect. Only a person can start it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Neighbor {
+    None,
+    /// It has its own copy of its files.
+    Filter,
+    /// It reads the live directory, and the other one has a copy.
+    MailServer,
 }
 
 #[derive(Debug)]
 pub struct Scenario {
     pub start: Start,
     pub can_restart: bool,
+    pub neighbor: Neighbor,
+    /// Whether a release that is not stable comes in a wave, and not in a direct rollout.
+    pub has_waves: bool,
     /// The effect of each release.
     pub effects: Vec<Effect>,
+}
+
+impl Scenario {
+    pub fn daemons(&self) -> Vec<Daemon> {
+        let main = |reads_live| Daemon { reads_live, can_restart: self.can_restart };
+        let neighbor = |reads_live| Daemon { reads_live, can_restart: false };
+        match self.neighbor {
+            Neighbor::None => vec![main(true)],
+            Neighbor::Filter => vec![neighbor(false), main(true)],
+            Neighbor::MailServer => vec![main(false), neighbor(true)],
+        }
+    }
+
+    /// The index of the daemon on which the files have their effect.
+    pub fn main_daemon(&self) -> usize {
+        usize::from(self.neighbor == Neighbor::Filter)
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -91,9 +125,14 @@ impl Files {
         }
     }
 
+    /// Differs for all files, and is below 64.
+    pub fn number(self) -> u8 {
+        self.release * 8 + self.edit.map_or(7, |edit| edit as u8)
+    }
+
     /// The name of a snapshot of these files.
     pub fn copy(self) -> Id {
-        id(self.release * 8 + self.edit.map_or(7, |edit| edit as u8))
+        id(self.number())
     }
 }
 
@@ -121,6 +160,10 @@ impl Releases {
         self.0 |= 1 << release;
     }
 
+    pub fn without(self, other: Self) -> Self {
+        Self(self.0 & !other.0)
+    }
+
     pub fn iter(self) -> impl Iterator<Item = u8> {
         (0..8).filter(move |release| self.has(*release))
     }
@@ -130,6 +173,12 @@ impl FromIterator<u8> for Releases {
     fn from_iter<T: IntoIterator<Item = u8>>(releases: T) -> Self {
         Self(releases.into_iter().fold(0, |set, release| set | 1 << release))
     }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct NeighborState {
+    pub loaded: Files,
+    pub is_up: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -147,10 +196,17 @@ pub struct Host {
     pub has_outage: bool,
     /// A release that has stopped working here, as when its certificate is deleted.
     pub broken: Option<u8>,
+    /// A release whose snapshots somebody has deleted.
+    pub lost: Option<u8>,
+    pub neighbor: Option<NeighborState>,
+    /// The files of the daemon that does not read the live directory.
+    pub copy: Option<Files>,
 }
 
 impl Host {
-    pub fn new(start: Start) -> Self {
+    pub fn new(scenario: &Scenario) -> Self {
+        let start = scenario.start;
+        let has_neighbor = scenario.neighbor != Neighbor::None;
         let live = Files { release: 0, edit: (start == Start::Edited).then_some(Edit::Good) };
         let runs_live = matches!(start, Start::Identical | Start::Edited);
         Self {
@@ -163,6 +219,9 @@ impl Host {
             is_start_unseen: false,
             has_outage: false,
             broken: None,
+            lost: None,
+            neighbor: has_neighbor.then_some(NeighborState { loaded: live, is_up: true }),
+            copy: has_neighbor.then_some(live),
         }
     }
 
@@ -180,27 +239,47 @@ impl Host {
         })
     }
 
+    pub fn is_neighbor_down(&self) -> bool {
+        self.neighbor.is_some_and(|neighbor| !neighbor.is_up)
+    }
+
     pub fn is_healthy(&self) -> bool {
-        self.is_up && !self.has_outage
+        self.is_up && !self.has_outage && !self.is_neighbor_down()
     }
 
     pub fn needs_person(&self, scenario: &Scenario) -> bool {
         !self.is_up && !scenario.can_restart
     }
 
+    /// What the main daemon and its neighbor read when they start.
+    pub fn next_files(&self, scenario: &Scenario) -> (Files, Files) {
+        let copy = self.copy.unwrap_or(self.live);
+        if scenario.neighbor == Neighbor::MailServer {
+            (copy, self.live)
+        } else {
+            (self.live, copy)
+        }
+    }
+
     pub fn restart(&mut self, scenario: &Scenario) {
-        self.loaded = self.live;
+        self.loaded = self.next_files(scenario).0;
         self.is_loaded_by_hand = self.is_touched;
         self.is_up = self.effect(scenario, self.loaded) < Effect::Bad;
     }
 
     /// Returns whether the command succeeds. It does for files that then kill the mail server.
     pub fn reload(&mut self, scenario: &Scenario) -> bool {
-        let is_accepted = self.is_up && self.effect(scenario, self.live) != Effect::Refused;
+        let is_accepted =
+            self.is_up && self.effect(scenario, self.next_files(scenario).0) < Effect::Refused;
         if is_accepted {
             self.restart(scenario);
         }
         is_accepted
+    }
+
+    pub fn start_neighbor(&mut self, scenario: &Scenario) {
+        let loaded = self.next_files(scenario).1;
+        self.neighbor = self.neighbor.map(|_| NeighborState { loaded, is_up: true });
     }
 
     pub fn write(&mut self, files: Files) {

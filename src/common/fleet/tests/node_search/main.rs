@@ -1,9 +1,10 @@
-//! Visits every state that a node can reach, with its real decisions, and checks the guarantees of `docs/nodes.md`.
+//! Visits every state that a node can reach, with its real loop, and checks the guarantees of `docs/nodes.md`.
 //!
 //! | file | contents |
 //! |---|---|
 //! | `host` | a mail server, its live directory, and what each release does to it |
-//! | `agent` | carries out the node's actions, as `eccfg` does |
+//! | `machine` | carries out the actions of a run on that host |
+//! | `world` | the node, the host and the servers' orders |
 //! | `events` | what the servers, faults and people do |
 //! | `promises` | what must hold, given what the mail server has loaded and what the node has reported |
 //! | `search` | the breadth-first search |
@@ -13,22 +14,26 @@
 //! a mail server that a person has started before it fails again. The steps inside a swap
 //! are left to `tests/eccfg/reverts`, and the `confirm` time to the tests in `timing`.
 
-mod agent;
 mod events;
 mod host;
+mod machine;
 mod promises;
 mod search;
 mod timing;
+mod world;
 
-use host::Effect::{Bad, Good, Late, Refused, Templates};
-use host::{Effect, Scenario, Start};
+use host::Effect::{Bad, Good, Invalid, Late, Open, Refused, Templates};
+use host::{Effect, Neighbor, Scenario, Start};
 
 const ANY: &[Effect] = &[Good, Bad, Late, Refused];
 
 /// The scenarios to search, and how far.
+#[derive(Debug)]
 struct Scope {
     start: Start,
     can_restart: bool,
+    neighbor: Neighbor,
+    has_waves: bool,
     disturbances: usize,
     /// What each release may do to the mail server. The first one is stable at the start.
     effects: &'static [&'static [Effect]],
@@ -40,11 +45,26 @@ impl Scope {
         disturbances: usize,
         effects: &'static [&'static [Effect]],
     ) -> Self {
-        Self { start, can_restart: true, disturbances, effects }
+        Self { can_restart: true, ..Self::manual(start, disturbances, effects) }
     }
 
     fn manual(start: Start, disturbances: usize, effects: &'static [&'static [Effect]]) -> Self {
-        Self { start, can_restart: false, disturbances, effects }
+        Self {
+            start,
+            can_restart: false,
+            neighbor: Neighbor::None,
+            has_waves: false,
+            disturbances,
+            effects,
+        }
+    }
+
+    fn in_waves(self) -> Self {
+        Self { has_waves: true, ..self }
+    }
+
+    fn beside(self, neighbor: Neighbor) -> Self {
+        Self { neighbor, ..self }
     }
 
     fn check(&self) {
@@ -55,18 +75,16 @@ impl Scope {
             };
             combinations = combinations.iter().flat_map(extend).collect();
         }
+        let Self { start, can_restart, neighbor, has_waves, .. } = *self;
         let mut states = 0;
         for effects in combinations {
-            let scenario = Scenario { start: self.start, can_restart: self.can_restart, effects };
+            let scenario = Scenario { start, can_restart, neighbor, has_waves, effects };
             match search::explore(&scenario, self.disturbances) {
                 Ok(count) => states += count,
                 Err(counterexample) => panic!("{counterexample}\nin {scenario:?}"),
             }
         }
-        let Self { start, can_restart, disturbances, effects } = self;
-        println!(
-            "{start:?}, restart {can_restart}, {disturbances} disturbances, {effects:?}: {states} states"
-        );
+        println!("{self:?}: {states} states");
     }
 }
 
@@ -88,12 +106,33 @@ fn several_changes_without_disturbances() {
 }
 
 #[test]
+fn waves_the_probe_and_the_check() {
+    Scope::with_restart(Start::Identical, 1, &[&[Good], &[Good, Open, Late, Invalid]])
+        .in_waves()
+        .check();
+}
+
+#[test]
+fn undo_of_another_change() {
+    Scope::manual(Start::Identical, 1, &[&[Good], &[Bad], &[Bad]]).check();
+}
+
+#[test]
+fn two_daemons() {
+    for neighbor in [Neighbor::Filter, Neighbor::MailServer] {
+        Scope::with_restart(Start::Identical, 1, &[&[Good], ANY]).beside(neighbor).check();
+        Scope::manual(Start::Identical, 1, &[&[Good], ANY]).beside(neighbor).check();
+    }
+}
+
+#[test]
 fn first_contact() {
     Scope::with_restart(Start::Edited, 0, &[&[Templates], ANY]).check();
     Scope::with_restart(Start::Elsewhere, 0, &[&[Templates], ANY]).check();
     Scope::with_restart(Start::Adopted, 0, &[ANY, ANY]).check();
     Scope::manual(Start::Adopted, 0, &[ANY, ANY]).check();
     Scope::manual(Start::New, 0, &[ANY, ANY]).check();
+    Scope::with_restart(Start::Edited, 1, &[&[Templates], &[Good, Bad]]).in_waves().check();
 }
 
 #[test]
@@ -111,6 +150,9 @@ fn large_scopes() {
         Scope::manual(Start::New, 1, &[ANY, ANY]),
         Scope::with_restart(Start::Elsewhere, 1, &[&[Templates], ANY]),
         Scope::with_restart(Start::Adopted, 1, &[ANY, ANY]),
+        Scope::manual(Start::Identical, 1, &[&[Good], ANY, &[Good, Open, Invalid]]).in_waves(),
+        Scope::manual(Start::Identical, 2, &[&[Good], ANY]).beside(Neighbor::Filter),
+        Scope::with_restart(Start::Identical, 2, &[&[Good], ANY]).beside(Neighbor::MailServer),
     ] {
         scope.check();
     }

@@ -4,18 +4,18 @@
 
 use std::time::Duration;
 
-use ecconfigd_api::{Assignment, NodeReport, NodeState, UpdateMethod};
-use ecconfigd_fleet::node::{NodeAction, NodeMemory, TrialOutcome};
+use ecconfigd_api::{NodeReport, NodeState, UpdateMethod};
+use ecconfigd_fleet::node::NodeMemory;
 use ecconfigd_fleet::{NodeAssignment, node_state};
 
-use crate::agent::{LATER, Obstacle, Orders, World};
-use crate::host::{EARLIER, Edit, Effect, Files, Host, Releases, Scenario, release};
+use crate::host::{EARLIER, EDITS, Edit, Effect, Files, Host, Releases, Scenario, release};
+use crate::world::{Conditions, LATER, Obstacle, Orders, World};
 
 /// The error is the promise that is broken.
-pub type Verdict = Result<(), &'static str>;
+pub type Verdict = Result<(), String>;
 
 fn require(holds: bool, promise: &'static str) -> Verdict {
-    if holds { Ok(()) } else { Err(promise) }
+    if holds { Ok(()) } else { Err(promise.to_owned()) }
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -25,40 +25,83 @@ pub struct Observer {
     /// Those of them that really worked, since the last confirmation.
     worked: Releases,
     last_confirmed: Option<u8>,
-    /// The releases that the node has reported as failed since the last retry.
+    /// The releases that the node has reported as failed, until a retry or their undo.
     failed: Releases,
+    /// Those of them that have failed without edits.
+    failed_alone: Releases,
     /// Those of them that have killed a mail server which only a person can start.
     killers: Releases,
-    /// The releases that the node may have given to a mail server which only a person can start.
-    attempted: Releases,
-    /// Those that it had tried when it reported that mail server as down. It blames the last one, even if a person has
-    /// stopped the mail server, or the load was interrupted.
+    /// The unconfirmed releases with which such a mail server has crashed after a person has started it, or which it
+    /// had when a person has stopped it. The node cannot tell that from a crash.
     suspects: Releases,
-    /// Good releases that a fault or a person has made look bad.
+    /// The releases whose last trial was interrupted.
+    interrupted: Releases,
+    /// The good releases that the node may reject: see [`Self::note_rejection`] and [`Self::note_end_of_run`].
     unlucky: Releases,
-    /// The withdrawn releases that have failed since the mail server was last healthy.
-    tried: Releases,
+    /// The release that an outage has failed in its wave. It stays rejected while that lasts.
+    stops_wave: Option<u8>,
+    /// Whether an outage has caused a rejection since the last confirmation.
+    has_had_outage: bool,
+    /// The releases that the probe may not revert, because the node returns to them from a withdrawn one.
+    unprobed: Releases,
+    /// The withdrawn files that have failed since the mail server was last healthy, as bits by [`Files::number`].
+    tried: u64,
     /// Whether the node has confirmed its assignment, and nothing has given it a reason to act since.
     is_at_rest: bool,
     /// Whether the mail server is down after a load, and not for another reason.
     has_died_of_load: bool,
+    /// Whether the last trial was interrupted.
+    is_interrupted: bool,
+    /// Whether it could not write the files of a daemon, which keeps its others until the next round.
+    pub has_copy_failed: bool,
+}
+
+/// What matters only until the end of a run.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct RunObservations {
+    /// The release that the node has rejected, and whether there was an outage then.
+    rejected: Option<(u8, bool)>,
+    /// Whether the mail server has since been unhealthy with a snapshot, for the first time since a confirmation.
+    has_snapshot_failed: bool,
+    /// Whether the node has reported to a server since its last trial.
+    pub has_polled: bool,
 }
 
 impl Observer {
     pub fn new(scenario: &Scenario, host: &Host) -> Self {
         let is_known = scenario.start.has_snapshot();
         let releases = Releases::from_iter(is_known.then_some(host.loaded.release));
-        Self { has_run: releases, worked: releases, attempted: releases, ..Self::default() }
+        Self { has_run: releases, worked: releases, ..Self::default() }
     }
 
-    pub fn note_assignment(&mut self, is_retry: bool) {
+    pub fn note_orders(&mut self, before: Orders, after: Orders) {
+        self.note_write();
+        if after.retries != before.retries {
+            self.note_retry();
+        }
+        if after.assigned == after.stable {
+            self.stops_wave = None;
+        }
+        let taken_back = |orders: Orders| orders.withdrawn.without(orders.stopped);
+        self.forget(taken_back(after).without(taken_back(before)));
+    }
+
+    pub fn note_write(&mut self) {
         self.is_at_rest = false;
-        if is_retry {
-            self.failed = Releases::default();
-            self.killers = Releases::default();
-            self.suspects = Releases::default();
-            self.unlucky = Releases::default();
-            self.tried = Releases::default();
+    }
+
+    pub fn note_retry(&mut self) {
+        self.forget((0..8).collect());
+        self.is_at_rest = false;
+        self.stops_wave = None;
+        self.has_had_outage = false;
+        self.tried = 0;
+    }
+
+    fn forget(&mut self, releases: Releases) {
+        let Self { failed, failed_alone, killers, suspects, interrupted, unlucky, .. } = self;
+        for set in [failed, failed_alone, killers, suspects, interrupted, unlucky] {
+            *set = set.without(releases);
         }
     }
 
@@ -67,36 +110,80 @@ impl Observer {
         self.has_died_of_load = false;
     }
 
+    /// A person has stopped a daemon that the node cannot restart.
+    pub fn note_stop(&mut self, host: &Host, memory: &NodeMemory) {
+        self.note_intervention();
+        if memory.is_watching() || !memory.is_settled() {
+            self.suspects.add(host.loaded.release);
+            self.suspects.add(Files::from_tree(memory.current()).release);
+        }
+    }
+
     pub fn note_late_death(&mut self, scenario: &Scenario, memory: &NodeMemory) {
         self.has_died_of_load = !scenario.can_restart && memory.is_watching();
     }
 
-    pub fn note_failed_trial(&mut self, files: Files) {
+    /// The node has reported that `files` have failed. For good ones, it needs a reason: it cannot tell them from edits
+    /// that were loaded with them, and rejects a candidate that somebody has edited.
+    pub fn note_rejection(
+        &mut self,
+        scenario: &Scenario,
+        host: &Host,
+        orders: Orders,
+        files: Files,
+        seen: &mut RunObservations,
+    ) {
+        if host.is_loaded_by_hand || orders.is_in_wave(scenario) && host.is_touched {
+            self.unlucky.add(files.release);
+        }
         self.failed.add(files.release);
+        if files.edit.is_none() {
+            self.failed_alone.add(files.release);
+        }
+        seen.rejected = Some((files.release, host.has_outage));
     }
 
-    /// The node has rejected `files` after their trial, which an outage can also cause.
-    pub fn note_rejection(&mut self, scenario: &Scenario, host: &Host, files: Files) {
-        self.failed.add(files.release);
-        if host.effect(scenario, files) == Effect::Good {
-            self.unlucky.add(files.release);
+    /// The daemons have loaded a tree.
+    pub fn note_load(&mut self, host: &Host, seen: &mut RunObservations) {
+        let Some((release, _)) = seen.rejected else { return };
+        if !host.is_healthy() && !self.has_had_outage && host.loaded.release != release {
+            seen.has_snapshot_failed = true;
+            self.failed = self.failed.without(Releases::from_iter([release]));
+            self.failed_alone = self.failed_alone.without(Releases::from_iter([release]));
+        }
+    }
+
+    /// A node excuses one outage between two confirmations, if that lasts while it loads its snapshots.
+    pub fn note_end_of_run(
+        &mut self,
+        scenario: &Scenario,
+        host: &Host,
+        orders: Orders,
+        seen: RunObservations,
+    ) {
+        let Some((release, was_in_outage)) = seen.rejected else { return };
+        self.has_had_outage |= seen.has_snapshot_failed;
+        if seen.has_snapshot_failed && host.has_outage && !self.is_interrupted {
+            self.stops_wave = orders.is_in_wave(scenario).then_some(release);
+        } else if was_in_outage {
+            self.unlucky.add(release);
         }
     }
 
     pub fn note_mail_server_down(&mut self, scenario: &Scenario, host: &Host, memory: &NodeMemory) {
-        self.suspects = self.attempted;
-        // An outage or an edit during their trial can get good files the blame.
-        for files in
-            self.attempted.iter().map(Files::of).filter(|files| memory.is_rejected(files.tree()))
-        {
-            self.note_rejection(scenario, host, files);
+        // The node blames the tree that it has installed, even if somebody has edited that during the load.
+        let loaded = [host.loaded, Files::of(host.loaded.release)];
+        if !loaded.iter().any(|files| memory.is_rejected(files.tree())) {
+            return;
         }
-    }
-
-    pub fn note_kill(&mut self, scenario: &Scenario, host: &Host, blamed: Files) {
-        self.note_rejection(scenario, host, blamed);
         if self.has_died_of_load {
+            self.failed.add(host.loaded.release);
             self.killers.add(host.loaded.release);
+        } else if host.effect(scenario, host.loaded) >= Effect::Late {
+            self.suspects.add(host.loaded.release);
+        }
+        if host.is_loaded_by_hand {
+            self.unlucky.add(host.loaded.release);
         }
     }
 
@@ -114,6 +201,7 @@ impl Observer {
             && !host.is_touched
         {
             self.last_confirmed = Some(orders.stable);
+            self.has_had_outage &= self.stops_wave.is_some();
             self.is_at_rest = host.loaded == Files::of(orders.assigned);
             if let Some(release) = working_release(scenario, host) {
                 self.worked = Releases::from_iter([release]);
@@ -123,12 +211,22 @@ impl Observer {
 
     pub fn begin_load(&mut self, host: &Host, orders: Orders, files: Files) -> Verdict {
         if host.is_healthy() {
-            self.tried = Releases::default();
+            self.tried = 0;
         }
-        let is_repeat = self.tried.has(files.release) && orders.withdrawn.has(files.release);
-        require(!is_repeat || files.edit.is_some(), "a withdrawn snapshot gets one round")
+        let is_leaving =
+            [host.loaded, host.live].iter().any(|files| orders.withdrawn.has(files.release));
+        if is_leaving && files.release == orders.stable {
+            self.unprobed.add(files.release);
+        }
+        let is_repeat = self.has_tried(files) && orders.withdrawn.has(files.release);
+        require(!is_repeat, "a withdrawn snapshot gets one round")
     }
 
+    fn has_tried(&self, files: Files) -> bool {
+        self.tried & 1 << files.number() != 0
+    }
+
+    /// `has_passed` is `None` if the node was killed.
     pub fn end_load(
         &mut self,
         scenario: &Scenario,
@@ -136,28 +234,45 @@ impl Observer {
         host: &Host,
         orders: Orders,
         files: Files,
-        outcome: Option<TrialOutcome>,
+        has_passed: Option<bool>,
     ) {
-        if (before.is_up || outcome.is_none()) && !scenario.can_restart {
-            self.attempted.add(files.release);
-        }
+        self.is_interrupted = has_passed.is_none();
         if before.is_up && host.needs_person(scenario) {
             self.has_died_of_load = true;
         }
-        if outcome == Some(TrialOutcome::Passed) {
-            self.has_run.add(files.release);
-            working_release(scenario, host)
-                .into_iter()
-                .for_each(|release| self.worked.add(release));
-            self.tried = Releases::default();
-            return;
-        }
-        if before.is_healthy() && host.effect(scenario, files) == Effect::Good {
+        // The second trial decides, whatever ends it.
+        if self.interrupted.has(files.release) && has_passed.is_none() {
+            self.failed.add(files.release);
             self.unlucky.add(files.release);
         }
-        if outcome.is_some() && orders.withdrawn.has(files.release) && files.edit.is_none() {
-            self.tried.add(files.release);
+        match has_passed {
+            None => self.interrupted.add(files.release),
+            Some(true) => {
+                self.has_run.add(files.release);
+                self.worked = self.worked.iter().chain(working_release(scenario, host)).collect();
+                self.tried = 0;
+            }
+            Some(false) if orders.withdrawn.has(files.release) => self.tried |= 1 << files.number(),
+            Some(false) => {}
         }
+    }
+
+    /// Checks the end of a run in which one daemon is dead.
+    pub fn check_neighbors(&self, scenario: &Scenario, host: &Host, orders: Orders) -> Verdict {
+        let Some(neighbor) =
+            host.neighbor.filter(|neighbor| neighbor.is_up != host.is_up && !orders.is_held)
+        else {
+            return Ok(());
+        };
+        if self.has_copy_failed {
+            return Ok(());
+        }
+        let (main, other) = host.next_files(scenario);
+        let files = if host.is_up { [host.loaded, main] } else { [neighbor.loaded, other] };
+        require(
+            files.iter().all(|files| self.has_run.has(files.release)),
+            "a dead daemon leaves the others on files that have passed a trial",
+        )
     }
 
     /// Whether three releases have failed since the last confirmation, or one has killed the mail server.
@@ -176,8 +291,14 @@ impl Observer {
         orders: Orders,
         files: Files,
         obstacle: Option<Obstacle>,
+        seen: RunObservations,
     ) -> Verdict {
         let has_run = self.has_run.has(files.release);
+        let is_candidate = scenario.has_waves && files.release != orders.stable;
+        require(
+            has_run || !is_candidate || seen.has_polled || obstacle.is_some(),
+            "the servers know of a fetch before the trial in a wave",
+        )?;
         require(!self.is_at_rest, "a node at rest changes nothing")?;
         require(
             has_run || files.release == orders.assigned,
@@ -191,8 +312,14 @@ impl Observer {
             host.effect(scenario, files) != Effect::Templates,
             "an update never loads the templates",
         )?;
+        // A node that has confirmed nothing may have nothing else that works.
         let is_last_resort =
             files.release == orders.stable && self.last_confirmed.is_none() && !host.is_healthy();
+        let has_failed = files.edit.is_none() && self.failed_alone.has(files.release);
+        require(
+            has_run || is_last_resort || !has_failed,
+            "a node remembers a failure until a retry or its undo",
+        )?;
         require(
             has_run || is_last_resort || !self.needs_retry(),
             "after three failures or one kill, a node waits for a retry",
@@ -228,29 +355,31 @@ fn reported_state(memory: &NodeMemory, host: &Host, orders: Orders) -> NodeState
 /// Checks what the node would report, and that a hold would stop it.
 pub fn check_state(scenario: &Scenario, world: &World) -> Verdict {
     let World { host, orders, .. } = world;
-    let mut memory = world.memory.clone();
-    memory.record_health(host.is_healthy(), 0);
-    let state = reported_state(&memory, host, *orders);
+    let mut checked = world.clone();
+    checked.record_health(scenario, 0);
+    let state = reported_state(&checked.memory, host, *orders);
     if matches!(state, NodeState::Ok | NodeState::Drift) {
         let is_loaded = host.loaded.release == orders.assigned
-            && (state == NodeState::Drift || host.loaded.edit.is_none());
+            && (state == NodeState::Drift || host.loaded.edit.is_none())
+            && host.neighbor.is_none_or(|neighbor| neighbor.loaded.release == orders.assigned);
         require(
             is_loaded && host.is_healthy(),
             "ok and drift mean that the assignment is loaded and healthy",
         )?;
     }
 
-    memory.receive("default", Assignment { is_held: true, ..orders.assignment() }, orders.files());
-    let action = memory.next(&world.facts(scenario, None), LATER);
-    require(action == NodeAction::Nothing, "a held node changes nothing")
+    checked.orders.is_held = true;
+    let record = checked.run(scenario, Conditions { now: LATER, ..Conditions::default() })?;
+    require(record.installed.is_empty(), "a held node changes nothing")
 }
 
 /// Checks the state in which a node stays when it is left alone, or the several through which it cycles.
 pub fn check_ending(scenario: &Scenario, worlds: &[World], obstacle: Option<Obstacle>) -> Verdict {
-    let World { host, orders, observer, memory } = &worlds[0];
+    let World { host, orders, observer, memory, .. } = &worlds[0];
     let is_still = worlds.iter().all(|world| world.host == *host);
     let needs_person = host.needs_person(scenario);
-    // A node cannot tell what a person has loaded from a repair, and cannot see that a start has failed.
+    // A node cannot tell a person's edits from a repair, once they are loaded or wait for a dead mail server to start.
+    // Nor can it see that a start has failed.
     if is_still && if needs_person { host.is_touched } else { host.is_loaded_by_hand } {
         return Ok(());
     }
@@ -259,9 +388,14 @@ pub fn check_ending(scenario: &Scenario, worlds: &[World], obstacle: Option<Obst
     }
 
     let is_well = host.is_up && is_still;
-    let has_had_its_round =
-        |release: u8| observer.tried.has(release) && orders.withdrawn.has(release) && !host.is_up;
-    let is_available = |release: &u8| Some(*release) != host.broken && !has_had_its_round(*release);
+    let has_had_its_round = |release: u8| {
+        let mut trees =
+            [None].into_iter().chain(EDITS.map(Some)).map(|edit| Files { release, edit });
+        trees.any(|files| observer.has_tried(files)) && orders.withdrawn.has(release) && !host.is_up
+    };
+    let is_available = |release: &u8| {
+        ![host.broken, host.lost].contains(&Some(*release)) && !has_had_its_round(*release)
+    };
     // A mail server that is down for another reason gets files with which it may not start.
     let is_excused = needs_person && !observer.has_died_of_load;
     let working = Vec::from_iter(
@@ -272,14 +406,24 @@ pub fn check_ending(scenario: &Scenario, worlds: &[World], obstacle: Option<Obst
         "a node gets back to files that work, without a server or disk space",
     )?;
 
-    if working
-        .iter()
-        .any(|release| !orders.withdrawn.has(*release) && !observer.unlucky.has(*release))
-    {
+    let is_blamed = |release: u8| observer.unlucky.has(release) || observer.suspects.has(release);
+    if working.iter().any(|release| !orders.withdrawn.has(*release) && !is_blamed(*release)) {
         let has_left =
             !orders.withdrawn.has(host.loaded.release) && !orders.withdrawn.has(host.live.release);
         require(has_left, "a node leaves a withdrawn release")?;
     }
+
+    let is_open = host.is_up && host.effect(scenario, host.loaded) == Effect::Open;
+    let has_way_back = working.iter().any(|release| !orders.withdrawn.has(*release));
+    require(
+        !is_open
+            || !has_way_back
+            || observer
+                .unprobed
+                .iter()
+                .any(|release| scenario.effects[usize::from(release)] == Effect::Open),
+        "the probe reverts an open relay",
+    )?;
 
     let is_on_first_snapshot = scenario.start.has_snapshot() && host.loaded.release == EARLIER;
     if is_on_first_snapshot && is_well && worlds[0].can_build(obstacle) {
@@ -291,15 +435,15 @@ pub fn check_ending(scenario: &Scenario, worlds: &[World], obstacle: Option<Obst
 
     let is_good = host.effect(scenario, Files::of(orders.assigned)) == Effect::Good
         && !observer.unlucky.has(orders.assigned)
+        && observer.stops_wave != Some(orders.assigned)
         && !observer.needs_retry()
         && observer.suspects.iter().all(|release| Some(release) <= observer.last_confirmed);
     // Only a snapshot that the node may keep takes edits out of the live directory.
-    let can_remove_edits = working.iter().any(|release| !orders.withdrawn.has(*release));
     let has_bad_edit =
         worlds.iter().any(|world| matches!(world.host.live.edit, Some(Edit::Bad | Edit::Late)));
     if is_good
         && worlds.iter().all(|world| world.can_build(obstacle))
-        && (can_remove_edits || !has_bad_edit)
+        && (has_way_back || !has_bad_edit)
     {
         require(
             is_well && host.loaded.release == orders.assigned,

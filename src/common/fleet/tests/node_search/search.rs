@@ -3,12 +3,10 @@
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use ecconfigd_fleet::node::NodeAction;
-
-use crate::agent::{Obstacle, World};
 use crate::events::{self, Event, OBSTACLES};
-use crate::host::{Files, Scenario};
+use crate::host::Scenario;
 use crate::promises::{Verdict, check_ending, check_state};
+use crate::world::{Obstacle, World};
 
 struct Search<'a> {
     scenario: &'a Scenario,
@@ -95,7 +93,9 @@ impl Search<'_> {
         }
         if let Some(index) = ancestors.iter().position(|ancestor| *ancestor == world) {
             // Rounds on a dead mail server go on until a person starts it.
-            let is_always_down = ancestors[index..].iter().all(|ancestor| !ancestor.host.is_up);
+            let is_always_down = ancestors[index..]
+                .iter()
+                .all(|ancestor| !ancestor.host.is_up || ancestor.host.is_neighbor_down());
             let started = self.successors(&world, vec![Event::PersonStartsMailServer])?.pop();
             let Some((event, after)) = started.filter(|_| is_always_down) else {
                 return check_ending(self.scenario, &ancestors[index..], obstacle);
@@ -134,13 +134,13 @@ impl Search<'_> {
         &mut self,
         world: &World,
         events: Vec<Event>,
-    ) -> Result<Vec<(Event, World)>, &'static str> {
+    ) -> Result<Vec<(Event, World)>, String> {
         let mut successors = Vec::new();
         for event in events {
             self.path.push(event);
-            let (after, action) = event.apply(self.scenario, world)?;
+            let (after, record) = event.apply(self.scenario, world)?;
             self.path.pop();
-            if after != *world || action != NodeAction::Nothing {
+            if after != *world || !record.installed.is_empty() {
                 successors.push((event, after));
             }
         }
@@ -159,16 +159,8 @@ impl Search<'_> {
         let mut world = World::new(self.scenario);
         for event in events {
             lines.push(format!("  {event:?}"));
-            let Ok((after, action)) = event.apply(self.scenario, &world) else { break };
-            match action {
-                NodeAction::Try(tree) => {
-                    lines.push(format!("    tries {:?}", Files::from_tree(tree)))
-                }
-                NodeAction::Place(tree) => {
-                    lines.push(format!("    places {:?}", Files::from_tree(tree)))
-                }
-                _ => {}
-            }
+            let Ok((after, record)) = event.apply(self.scenario, &world) else { break };
+            lines.extend(record.installed.iter().map(|files| format!("    installs {files:?}")));
             world = after;
         }
         format!("{}\nending with {:?}\nand {:?}", lines.join("\n"), world.host, world.observer)

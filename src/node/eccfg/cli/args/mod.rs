@@ -221,8 +221,11 @@ pub enum EccfgCommand {
     /// uncommitted changes, and without a check or a revert. Only ecuser and root can use it.
     #[command(after_help = examples(&["eccfg helper test"]))]
     Helper {
-        /// One of check, reload, restart, test, listeners and metrics.
+        /// One of check, install, reload, restart, test, listeners and metrics.
         action: String,
+        /// Limit it to these services.
+        #[arg(value_name = "SERVICE")]
+        services: Vec<String>,
     },
     /// Show each node's revision and state, or manage nodes.
     ///

@@ -1,16 +1,13 @@
 //! Finds out which tree the live directory has.
 
 use ecconfigd_api::{NumberedCommit, Release, ReleaseId};
-use ecconfigd_base::time::unix_now;
 use ecconfigd_fleet::node::{NodeMemory, NodeTree, TreeEdits};
 use ecconfigd_git::protocol::Id;
 use ecconfigd_worktree::{Checkout, EditIds, WorkingCopy, committed_files_id, edit_ids, revisions};
 use serde::{Deserialize, Serialize};
 
-use super::Run;
 use crate::Error;
 use crate::assignment::{checked_out, commits_of};
-use crate::state::{AgentState, ids};
 
 /// The live directory at one moment, and the tree that it is.
 ///
@@ -62,44 +59,6 @@ impl ScannedDirectory {
             tree = NodeTree { edits: tree.edits, ..known };
         }
         Ok(Self { checked_out, edits: ids.all, tree })
-    }
-}
-
-impl Run<'_> {
-    /// Whether the run scans for edits, which takes longer than the rest of an update. New edits matter only to a load
-    /// or a check, because the merge finds conflicts by itself, and the report finds drift.
-    fn scans(&self) -> bool {
-        self.has_mail_server()
-            || self.commands.check.is_some()
-            || self.live.edits.is_some()
-            || self.memory.snapshots().next().is_some()
-    }
-
-    pub(super) fn edit_ids(&self) -> Result<EditIds, Error> {
-        Ok(if self.scans() { edit_ids(self.working_copy)? } else { EditIds::default() })
-    }
-
-    /// Finds out again which tree the live directory has.
-    pub(super) fn rescan(&mut self) -> Result<(), Error> {
-        self.live = ScannedDirectory::with_edits(
-            self.working_copy,
-            self.edit_ids()?,
-            self.state.installed,
-            Some(&self.memory),
-        )?;
-        Ok(())
-    }
-
-    /// Saves the report its scan for drift. An update adds no drift, so without a scan the last one still counts.
-    pub(super) fn pass_on_scan(&self, record: &mut AgentState) {
-        if self.live.edits.is_some() {
-            record.clean_scan = None;
-        } else if self.events.has_acted {
-            let earlier = record.clean_scan.take().map(|(_, time)| time);
-            let time = if self.scans() { Some(unix_now()) } else { earlier };
-            let commits = ids(&commits_of(self.working_copy, self.live.checked_out));
-            record.clean_scan = time.map(|time| (commits, time));
-        }
     }
 }
 
