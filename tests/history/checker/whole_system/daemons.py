@@ -19,6 +19,7 @@ class Phase(NamedTuple):
     end: float
     # Without the node's edits.
     mail: frozenset
+    is_mail_started_by_hand: bool
     # Empty on a node without a service.
     service: frozenset
     is_service_stopped: bool
@@ -45,7 +46,8 @@ class Period(NamedTuple):
 
 
 def phases(node: MailNode, edits: frozenset, service_markers: frozenset) -> list[Phase]:
-    events = [(load.time, {"mail": load.markers - edits}) for load in node.loads() if not load.is_refused]
+    events = [(load.time, {"mail": load.markers - edits, "is_mail_started_by_hand": load.is_by_hand})
+              for load in node.loads() if not load.is_refused]
     for load in node.service_loads():
         if load.is_stop:
             events.append((load.time, {"is_service_stopped": True}))
@@ -53,7 +55,7 @@ def phases(node: MailNode, edits: frozenset, service_markers: frozenset) -> list
             events.append((load.time, {"is_service_stopped": False, "service": load.installed}))
     events.sort(key=lambda event: event[0])
     found = []
-    state = {"mail": frozenset(), "service": frozenset(), "is_service_stopped": False}
+    state = {"mail": frozenset(), "is_mail_started_by_hand": False, "service": frozenset(), "is_service_stopped": False}
     for (start, change), (end, _) in zip(events, [*events[1:], (math.inf, None)]):
         state |= change
         found.append(Phase(start, end, **state, service_part=state["mail"] & service_markers))
@@ -71,7 +73,9 @@ def untested_periods(timeline: list[Phase]) -> list[Period]:
         if phase.is_mail_down == phase.is_service_down:
             continue
         if phase.is_mail_down:
-            is_tested = any(part == phase.service and tree != phase.mail for tree, part in tested.items())
+            # A node cannot see that a start has failed. See docs/nodes.md.
+            killer = None if phase.is_mail_started_by_hand else phase.mail
+            is_tested = any(part == phase.service and tree != killer for tree, part in tested.items())
         else:
             is_tested = phase.mail in tested
         if is_tested:

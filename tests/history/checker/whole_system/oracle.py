@@ -32,8 +32,8 @@ FETCH_TIME = 15
 REPORT_TIME = 10
 # Seconds until a node that reports has checked the health again. At rest it does so every 20.
 CHECK_TIME = 30
-# Seconds for a trial that fails and the revert, even if both restart a daemon.
-TRIAL_TIME = 40
+# Seconds for a trial that fails and the revert. A node on a timer may first wait for each server in turn.
+TRIAL_TIME = daemons.REVERT_TIMEOUT - 5
 
 
 class Oracle:
@@ -353,9 +353,10 @@ class Oracle:
     def _may_prove_nothing(self, node: MailNode, marker: Marker, end: float) -> bool:
         start = self.change_of[marker].start
         loaded = self._first_load([node], marker)
-        # The wave of a node that is edited after its load takes in another mail server.
-        is_edited = loaded <= end and _any_between(self._edits(node), loaded - REPORT_TIME, end)
-        return (self._may_not_count(node, start, end) or self._may_seem_unhealthy(node, marker, end) or is_edited
+        # The wave takes in another mail server if this one is edited after its load, or cannot load a replacement.
+        is_replaced = loaded <= end and (_any_between(self._edits(node), loaded - REPORT_TIME, end)
+                                         or _any_between(self._obstacles(node), loaded, end))
+        return (self._may_not_count(node, start, end) or self._may_seem_unhealthy(node, marker, end) or is_replaced
                 or self._may_have_skipped_stable(node, start, end) and self._may_have_failed(node, marker, end))
 
     def _obstacles(self, node: MailNode) -> list[Request]:
