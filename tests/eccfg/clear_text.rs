@@ -51,6 +51,26 @@ fn commit_and_put_store_new_and_renewed_keys_as_secrets() {
 }
 
 #[test]
+fn pull_keeps_a_renewed_key_that_is_a_link() {
+    let server = Server::start();
+    let machine = Machine::of(&server);
+    machine.write("default/tls.key", key("Key1"));
+    succeeds(machine.run("commit --add-all -m Key"));
+    let renewed = machine.root.join("privkey.pem");
+    fs::write(&renewed, key("Key2")).unwrap();
+    let path = machine.etc("conf/default/tls.key");
+    fs::remove_file(&path).unwrap();
+    std::os::unix::fs::symlink(&renewed, &path).unwrap();
+
+    server.git().clone_of("default").push_file("default/other.txt", "other\n");
+    succeeds(machine.run("pull --auto"));
+
+    assert!(machine.has("default/other.txt"));
+    assert_eq!(machine.read("default/tls.key"), key("Key2"));
+    assert_eq!(fs::read_to_string(renewed).unwrap(), key("Key2"));
+}
+
+#[test]
 fn renewed_keys_stay_with_their_certificate_until_they_are_committed() {
     let server = Server::start();
     let machine = Machine::of(&server);

@@ -26,8 +26,8 @@ MUTATIONS = {
     "bad-is-final": Mutation(
         WITH_RESTART,
         "node/decide.rs",
-        "        trees.sort_by_key(",
-        "        trees.retain(|tree| !self.is_rejected(*tree));\n        trees.sort_by_key(",
+        "(tree, _)| tree));\n        trees.sort_by_key(",
+        "(tree, _)| tree));\n        trees.retain(|tree| !self.is_rejected(*tree));\n        trees.sort_by_key(",
     ),
     # The newest snapshot that has worked wins, even if it is withdrawn.
     "newest-good": Mutation(

@@ -1,6 +1,6 @@
 """The benchmarks by name. Each returns rows for the table."""
 
-from . import clones, commits, concurrent_fetches, fleet, notify, parallel, poll, replication, validated_push, watch
+from . import clones, commits, concurrent_fetches, fleet, notify, parallel, poll, replication, update, validated_push, watch
 
 BENCHMARKS = {
     "poll": poll.measure,
@@ -11,6 +11,7 @@ BENCHMARKS = {
     "notify": notify.measure,
     "watch": watch.measure,
     "reload": watch.measure_reloads,
+    "update": update.measure,
     "fleet": fleet.measure,
     "replication": replication.measure,
     "failover": replication.measure_failover,

@@ -126,6 +126,17 @@ impl Assignment {
         ranges.any(|range| range.last == RevisionRange::OPEN_END)
     }
 
+    /// Whether the last change of the assigned release, in either half, has taken `release` back.
+    pub fn is_undo_of(&self, release: Release) -> bool {
+        let ends = |ranges: &[RevisionRange], other: NumberedCommit, assigned: NumberedCommit| {
+            ranges
+                .iter()
+                .any(|range| range.contains(other.revision) && range.last + 1 == assigned.revision)
+        };
+        ends(&self.withdrawn.own, release.own, self.release.own)
+            || ends(&self.withdrawn.global, release.global, self.release.global)
+    }
+
     /// Whether the rollout of `release` was stopped, or it has an undone change that the assigned release lacks.
     ///
     /// A range that also has the assigned release does not count, so the assigned release is never withdrawn.

@@ -9,9 +9,9 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use data_encoding::HEXLOWER;
-use ecconfigd_base::files::if_present;
+use ecconfigd_base::files::{if_present, mount_id};
 use ecconfigd_base::message::Message;
-use nix::libc::{O_NOFOLLOW, O_NONBLOCK};
+use nix::libc::{O_DIRECTORY, O_NOFOLLOW, O_NONBLOCK};
 use sha2::{Digest, Sha256};
 
 use crate::files::{
@@ -23,14 +23,20 @@ use crate::plan::{InstallPlan, InstallRecord};
 /// Starts the name of a person's edit, which stays until they delete it.
 const SAVED: &str = "saved-";
 
-/// One directory for each place: inside it, because it may be a mount point, or next to it if it is a file.
+/// One directory next to each place, where no daemon reads it. Only a place that is a mount point has it inside.
 pub struct Copies(Places);
 
 impl Copies {
     pub fn of(places: &Places) -> Self {
+        let mount = |path: &Path| {
+            let opened = File::options().read(true).custom_flags(O_DIRECTORY).open(path);
+            opened.and_then(|directory| mount_id(&directory)).ok()
+        };
         let directories = places.0.iter().map(|(top, place)| {
+            let is_mounted =
+                mount(place).is_some_and(|own| Some(own) != place.parent().and_then(mount));
             let beside = place.with_file_name(format!("{COPIES}.{top}"));
-            (top.clone(), if place.is_dir() { place.join(COPIES) } else { beside })
+            (top.clone(), if is_mounted { place.join(COPIES) } else { beside })
         });
         Self(Places(directories.collect()))
     }

@@ -25,7 +25,7 @@ const MAX_ENTRIES: usize = 100_000;
 const MAX_DEPTH: usize = 16;
 /// Starts the name of a file that has been written, but not yet moved into place.
 pub const NEW_PREFIX: &str = ".eccfg-";
-/// The directory of a place that has the copies for a revert. It is not one of the service's files.
+/// Starts the name of a directory with the copies for a revert, which are not among the service's files.
 pub const COPIES: &str = ".eccfg";
 
 /// The content of a file, which JSON stores in Base64.
@@ -168,7 +168,9 @@ impl Places {
         for entry in fs::read_dir(opened_path(&directory))?.take(MAX_ENTRIES + 1) {
             let file = entry?.file_name();
             names.extend(
-                file.to_str().filter(|file| *file != COPIES).map(|file| format!("{name}/{file}")),
+                file.to_str()
+                    .filter(|file| *file != COPIES && !file.starts_with(&format!("{COPIES}.")))
+                    .map(|file| format!("{name}/{file}")),
             );
         }
         Ok(names)

@@ -99,8 +99,7 @@ pub fn install(service: &ManagedService, plan: &InstallPlan) -> Result<(), Messa
 
     store(service, RECORD, &record)?;
     store(service, OWN_FILES, &own)?;
-    // The first installation may have created the places.
-    if let Err(error) = Copies::of(&service.places).update(&record, &plan.after) {
+    if let Err(error) = copies.update(&record, &plan.after) {
         log_warning(error.note("a revert to these files will need free disk space"));
     }
     Ok(())

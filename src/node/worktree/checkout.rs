@@ -16,7 +16,7 @@ use crate::scan::ignore::DEFAULT_IGNORE_PATTERNS;
 use crate::scan::{self, ScannedTree};
 use crate::secrets::permissions::restrict_directory;
 use crate::secrets::placed;
-use crate::tree_files::{FileVersion, TreeFiles, read_tree, write_tree};
+use crate::tree_files::{FileVersion, TreeFiles, difference, read_tree, write_tree};
 use crate::{Error, disk};
 
 /// The branch that nodes follow.
@@ -62,6 +62,8 @@ pub struct Checkout {
     pub repository: Repository,
     /// The cached index, and the generation that it belongs to.
     index: RefCell<Option<(Generation, Index)>>,
+    /// The last result of [`Self::files`], and its tree.
+    files: RefCell<Option<(Oid, TreeFiles)>>,
     /// The last result of [`Self::plain_index`].
     plain_index: RefCell<Option<PlainIndex>>,
 }
@@ -73,6 +75,7 @@ impl Checkout {
             prefix,
             repository,
             index: RefCell::default(),
+            files: RefCell::default(),
             plain_index: RefCell::default(),
         }
     }
@@ -233,7 +236,21 @@ impl Checkout {
 
     /// The files in a commit. Empty if `commit` is `None`.
     pub fn files(&self, commit: Option<Oid>) -> Result<TreeFiles, Error> {
-        Ok(read_tree(&self.repository, commit.map(|id| self.tree(id)).transpose()?)?)
+        let Some(commit) = commit else { return Ok(TreeFiles::new()) };
+        let tree = self.tree(commit)?;
+        // Most directories are the same as in the last commit, and need not be read again.
+        let patched = self.files.take().and_then(|(last, mut files)| {
+            for (path, file) in difference(&self.repository, [last, tree]).ok()? {
+                match file.after {
+                    Some(version) => files.insert(path, version),
+                    None => files.remove(&path),
+                };
+            }
+            Some(files)
+        });
+        let files = patched.map_or_else(|| read_tree(&self.repository, Some(tree)), Ok)?;
+        self.files.replace(Some((tree, files.clone())));
+        Ok(files)
     }
 
     /// Creates a commit that no server has, as the base of a tree that matches no revision.

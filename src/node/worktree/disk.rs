@@ -2,10 +2,10 @@
 
 use std::ffi::OsStr;
 use std::fs::{self, DirBuilder, File, Metadata, OpenOptions};
-use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use std::{io, thread};
 
 use git2::{ObjectType, Oid, Repository};
 use nix::fcntl::OFlag;
@@ -26,11 +26,7 @@ pub fn as_path(path: &[u8]) -> &Path {
 
 /// The git mode of a file, or `None` if git cannot track this type of file.
 pub fn git_mode(metadata: &Metadata) -> Option<u32> {
-    git_mode_of(metadata.mode())
-}
-
-/// Like [`git_mode`], for an `st_mode` from stat(2).
-pub fn git_mode_of(mode: u32) -> Option<u32> {
+    let mode = metadata.mode();
     match mode & libc::S_IFMT {
         libc::S_IFLNK => Some(LINK),
         libc::S_IFREG if mode & libc::S_IXUSR != 0 => Some(EXECUTABLE),
@@ -64,6 +60,34 @@ pub fn version_at(root: &Path, path: &[u8]) -> Result<Option<FileVersion>, Error
 /// Makes a file's content or a directory's entries durable.
 pub fn sync(path: &Path) -> Result<(), Error> {
     File::open(path).and_then(|opened| opened.sync_all()).map_err(Error::file(path))
+}
+
+/// Syncs files and directories, and nothing else on their disk, which may also have the mail spool. Several syncs at once
+/// share the commits of the file system's journal. Links and missing paths are skipped.
+pub fn sync_all(paths: &[PathBuf]) -> Result<(), Error> {
+    const MAX_THREADS: usize = 16;
+    const MIN_PER_THREAD: usize = 8;
+    let sync_some = |paths: &[PathBuf]| {
+        paths.iter().try_for_each(|path| {
+            let flags = (OFlag::O_NOFOLLOW | OFlag::O_NONBLOCK).bits();
+            match OpenOptions::new().read(true).custom_flags(flags).open(path) {
+                Err(error) if is_absent(&error) || error.raw_os_error() == Some(libc::ELOOP) => {
+                    Ok(())
+                }
+                opened => opened.and_then(|opened| opened.sync_all()).map_err(Error::file(path)),
+            }
+        })
+    };
+    thread::scope(|scope| {
+        let chunks = paths.chunks(paths.len().div_ceil(MAX_THREADS).max(MIN_PER_THREAD));
+        let spawned = chunks.map(|chunk| {
+            (chunk, thread::Builder::new().spawn_scoped(scope, move || sync_some(chunk)))
+        });
+        Vec::from_iter(spawned).into_iter().try_for_each(|(chunk, spawned)| match spawned {
+            Ok(thread) => thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
+            Err(_) => sync_some(chunk),
+        })
+    })
 }
 
 /// Makes everything durable that has been written to the file system of `path`.

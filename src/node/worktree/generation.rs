@@ -3,7 +3,7 @@
 //! Each repository holds two generations, stored like linked worktrees (`gitrepository-layout(5)`, worktrees/). A
 //! tree's `.git` file names its generation, so the tree and its metadata are swapped together.
 
-use std::fs::{self, File};
+use std::fs::{self, File, Metadata};
 use std::io::{self, Write};
 use std::path::{Component, Path, PathBuf};
 
@@ -12,6 +12,7 @@ use git2::{Index, Oid};
 
 use crate::paths::remove_file;
 use crate::plain_index::PlainIndex;
+use crate::scan::walk;
 use crate::{Checkout, Error, disk};
 
 /// The checked-out commit, as a per-worktree reference so that git never prunes it.
@@ -141,11 +142,29 @@ impl Generation {
         write(&directory.join(SUBCLUSTER), format!("{subcluster}\n"))?;
         write(&directory.join("gitdir"), format!("{}\n", tree.join(".git").display()))?;
         write(link, self.link_text(repository, tree))?;
-        // No fsync is needed, because the entire file system is synced before the swap.
+        // All of these are synced together before the swap.
         for (_, name) in HEAD_FILES {
             write(&directory.join(name), format!("{head}\n"))?;
         }
         Ok(Index::open(&directory.join("index"))?)
+    }
+
+    /// The files of this new generation, and the objects since the other one was created, which it may need.
+    pub fn unsynced_files(self, repository: &Path) -> Result<Vec<PathBuf>, Error> {
+        let modified = |file: &Metadata| file.modified().ok();
+        let created = disk::metadata(&self.other().directory(repository).join("locked"))?;
+        let objects = repository.join("objects");
+        let mut found = walk(&objects, None)?;
+        found.files.retain(|(_, file)| modified(file) >= created.as_ref().and_then(modified));
+        found
+            .directories
+            .retain(|directory| found.files.iter().any(|(path, _)| path.starts_with(directory)));
+
+        let directory = self.directory(repository);
+        let mut files = walk(&directory, None)?.paths(&directory);
+        files.extend(found.paths(&objects));
+        files.push(repository.join("worktrees"));
+        Ok(files)
     }
 
     /// Reads the index. A missing file counts as an empty index, which git can rebuild.

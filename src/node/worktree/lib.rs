@@ -51,7 +51,7 @@ pub use self::merge::{ConflictSide, MergeConflict, MergeStrategy};
 pub use self::paths::{WorkingCopyLock, WorkingCopyPaths};
 pub use self::recover::replaced::keep_replaced_tree;
 pub use self::reserved_file::ReservedFile;
-pub use self::scan::changes::{FileStatus, LocalChange};
+pub use self::scan::changes::{FileStatus, LocalChange, TreeScan};
 pub use self::secrets::cache::SecretCache;
 pub use self::secrets::{LocalSecret, PlaintextState, TreeSecrets, UncachedSecret};
 pub use self::snapshots::{

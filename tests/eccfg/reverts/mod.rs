@@ -1,6 +1,8 @@
 //! A node reverts without a server, disk space or a running mail server, and in spite of local edits.
 
+mod blame;
 mod file_operations;
+mod services;
 
 use std::fs;
 use std::process::{Command, Output};
@@ -13,6 +15,7 @@ use crate::fixture::{Clone, Server, eventually, private_mounts, succeeds, text};
 const WAVES: &str = "rollout { waves = ( \"100%\" ) bake = 600 }";
 /// A change is stable as soon as the node has loaded it.
 const NO_BAKE: &str = "rollout { bake = 0 }";
+const DIRECT: &str = "rollout { waves = ( ) bake = 0 }";
 const KILL_AGENT: &str = "kill -KILL $AGENT";
 
 /// A reload reads the `*.txt` files into `loaded`, and words in them have effects. While `writing` exists, the disk
@@ -216,22 +219,6 @@ fn crashed_mail_server_without_a_restart_command_keeps_its_snapshot() {
     site.pull();
     assert_eq!(site.loaded(), "a1 b1");
     assert_eq!(site.loads("crash"), 1);
-}
-
-#[test]
-fn dead_service_does_not_keep_the_mail_server_from_its_revert() {
-    let site = Site::new(WAVES);
-    site.use_commands(&["reload", "health"]);
-    site.node.add_service("filter");
-    let is_alive = "test ! -e $ECCFG_ROOT/filter-down";
-    let description = format!("reload = {is_alive}\ntest = {is_alive}\n");
-    fs::write(site.node.root.join("etc/eccfg/services/filter.conf"), description).unwrap();
-    site.deploy("a2");
-    fs::write(site.node.root.join("filter-down"), "").unwrap();
-
-    let printed = text(&site.pull());
-
-    assert_eq!(site.loaded(), "a1 b1", "{printed}");
 }
 
 #[test]

@@ -245,9 +245,7 @@ impl NodeMemory {
         });
         self.snapshots = [confirmed].into_iter().chain(previous).collect();
         self.clear_strike(current);
-        if self.outage == Outage::Excused {
-            self.outage = Outage::None;
-        }
+        self.outage.take_if(|outage| *outage == Outage::Excused);
     }
 
     /// The best tree, if the node has a reason to change to it.
@@ -399,7 +397,10 @@ impl NodeMemory {
             }
             _ => false,
         };
-        let trees = self.after_current(self.round_order(facts));
+        let mut trees = self.after_current(self.round_order(facts));
+        if matches!(&self.phase, Phase::Loading(round) if round.failed_trials == 0) {
+            trees.sort_by_key(|tree| self.is_withdrawn(*tree));
+        }
         trees.into_iter().find(|tree| !has_had_its_round(*tree))
     }
 

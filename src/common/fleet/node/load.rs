@@ -125,22 +125,25 @@ impl<H: NodeHost> NodeRun<'_, H> {
         if is_leaving && tree.release == memory.assignment.stable {
             return Ok(None);
         }
+        // An undo may close any port, but a later commit may not.
+        let is_undo =
+            memory.current.is_foreign || memory.assignment.is_undo_of(memory.current.release);
         // A mail server that is down, or runs files that have not passed, cannot show what has worked.
         let is_healthy = memory.health.is_passing();
         if (!is_healthy || memory.loaded().is_none())
             && let Some(mut earlier) = self.host.baseline(memory, tree, BaselineSource::Earlier)?
         {
-            earlier.hidden_port.take_if(|_| is_leaving);
+            earlier.hidden_port.take_if(|_| is_undo);
             return Ok(Some(earlier));
         }
         if !is_healthy {
             return Ok(None);
         }
 
-        // An undo may close any port. On a new node, only a person knows whether the ports of a distribution's default
-        // configuration are receiving mail.
+        // On a new node, only a person knows whether the ports of a distribution's default configuration are
+        // receiving mail.
         let is_new_node = memory.snapshots.is_empty() || self.host.is_placeholder(memory.current);
-        let may_hide = is_leaving || (is_new_node && self.mode.retries);
+        let may_hide = is_undo || (is_new_node && self.mode.retries);
         let mut baseline = self.host.baseline(memory, tree, BaselineSource::Now { may_hide })?;
         // The site may trust the node's network, although a distribution's default does not.
         if let Some(baseline) = baseline.as_mut().filter(|_| is_new_node) {

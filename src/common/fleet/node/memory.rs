@@ -34,17 +34,15 @@ pub struct NodeMemory {
     pub(super) health: HealthRecord,
     /// Oldest first, and at most one for each tree.
     pub(super) strikes: Vec<Strike>,
-    #[serde(default)]
-    pub(super) outage: Outage,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) outage: Option<Outage>,
 }
 
-/// Whether an outage has caused a rejection since the last confirmation. Only one is excused, because bad files can
+/// An outage that has caused a rejection since the last confirmation. Only one is excused, because bad files can
 /// also leave damage that outlasts their revert.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Outage {
-    #[default]
-    None,
     Seen(NodeTree),
     Excused,
 }
@@ -78,7 +76,7 @@ pub(super) struct Round {
     /// The last tree that the mail server got while it was running, which is to blame if it is dead.
     pub suspect: Option<NodeTree>,
     /// The tree whose rejection has started the round, if it was rejected because a daemon was unhealthy.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unhealthy: Option<NodeTree>,
     /// The trials that have failed in this round.
     pub failed_trials: usize,
@@ -128,7 +126,7 @@ impl NodeMemory {
             phase: Phase::Loading(Round::default()),
             health: HealthRecord::Unknown,
             strikes: Vec::new(),
-            outage: Outage::None,
+            outage: None,
         }
     }
 
@@ -413,7 +411,7 @@ impl NodeMemory {
 
     fn forget_failures(&mut self) {
         self.strikes.clear();
-        self.outage = Outage::None;
+        self.outage = None;
         if let Phase::Loading(round) = &mut self.phase {
             *round = Round { suspect: round.suspect, ..Round::default() };
         }

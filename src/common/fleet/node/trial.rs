@@ -162,19 +162,19 @@ impl NodeMemory {
     fn note_outage(&mut self, round: &Round) {
         let Some(tree) = round.unhealthy.filter(|tree| !tree.is_same(self.current)) else { return };
         let others = self.snapshots().filter(|(other, _)| !other.is_same(tree));
-        if self.outage == Outage::None && round.failed_trials >= others.count() {
-            self.outage = Outage::Seen(tree);
+        if self.outage.is_none() && round.failed_trials >= others.count() {
+            self.outage = Some(Outage::Seen(tree));
         }
     }
 
     /// Forgets the rejection that an outage has caused. In a wave, it has to stop the rollout first.
     pub(super) fn excuse_outage(&mut self) {
-        if let Outage::Seen(tree) = self.outage
+        if let Some(Outage::Seen(tree)) = self.outage
             && !self.assignment.is_in_wave
         {
             self.strikes
                 .retain(|strike| !strike.tree.is_same(tree) || strike.level == StrikeLevel::Fatal);
-            self.outage = Outage::Excused;
+            self.outage = Some(Outage::Excused);
         }
     }
 

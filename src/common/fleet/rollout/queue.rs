@@ -83,7 +83,10 @@ fn withdraw_reverted(draft: &mut SubclusterDraft<'_>) {
         let after = |commit: NumberedCommit| Some(commit.revision + 1);
         let until = [newest.own.revision, newest.global.revision];
         state.withdraw(after(earlier.own), after(earlier.global), until);
-        state.restored = Some(newest).filter(|_| earlier != state.stable).or(state.restored);
+        // A member of format 1 would drop this.
+        if earlier != state.stable && input.has_safe_defaults {
+            state.restored = Some(newest);
+        }
     }
 }
 

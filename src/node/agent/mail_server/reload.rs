@@ -9,7 +9,7 @@ use ecconfigd_momentum::assumptions::RELOAD_REQUEST;
 use ecconfigd_services::Step;
 
 use super::console::installed_console_command;
-use super::services;
+use super::services::{self, HELPER};
 use super::shell::{NodeCommand, ShellCommand, configured_command};
 use crate::{AgentEvent, Context, Error};
 
@@ -34,14 +34,15 @@ pub enum ReloadError {
 
 impl ToMessage for ReloadError {
     fn to_message(&self) -> Message {
+        let daemon = if self.failure().command == HELPER { "a service" } else { "the mail server" };
         match self {
-            Self::Load { failure, awaits_start: true } => Message::new("the mail server is down")
+            Self::Load { failure, awaits_start: true } => Message::new(format!("{daemon} is down"))
                 .quote(failure.details())
                 .note("the files are in place, and this node tests them once it has been started"),
             Self::Load { failure, awaits_start: false } => {
                 let summary = match failure.stage {
-                    FailureStage::Reload => "the mail server failed to reload",
-                    _ => "the mail server is unhealthy after the reload",
+                    FailureStage::Reload => format!("{daemon} failed to reload"),
+                    _ => format!("{daemon} is unhealthy after the reload"),
                 };
                 Message::new(summary)
                     .quote(failure.details())

@@ -7,6 +7,9 @@ use ecconfigd_services::{ManagedService, Step};
 use super::shell::NodeCommand;
 use crate::{Context, Error};
 
+/// What messages call a command that runs the helper.
+pub const HELPER: &str = "eccfg helper";
+
 /// The adopted services. A user's checkout has none.
 pub fn adopted(context: Context<'_>) -> Result<Vec<ManagedService>, Error> {
     if !context.is_node() {
@@ -45,7 +48,7 @@ fn helper(
     words.extend(services.iter().map(|service| service.name.clone()));
     // Quoting fails only for a NUL, which a path cannot contain.
     let line = shlex::try_join(words.iter().map(String::as_str)).unwrap_or_default();
-    Ok(NodeCommand { name: "eccfg helper", line })
+    Ok(NodeCommand { name: HELPER, line })
 }
 
 /// The top-level names that this node uses for its services. An invalid description is reported as the node's failure.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use ecconfigd_api::NodeFailure;
+use ecconfigd_base::time::timed;
 use ecconfigd_fleet::node::{
     BaselineSource, Daemon, FetchedAssignment, HealthCheck, InstallError, Installation,
     LiveDirectory, LoadMethod, NodeHost, NodeMemory, NodeTree, RunNotice,
@@ -98,7 +99,12 @@ impl NodeHost for Run<'_> {
     }
 
     fn take_snapshot(&mut self) -> Result<Option<Id>, Error> {
-        Ok(Snapshots::of(self.working_copy, self.lock)?.take()?.map(|TreeId(copy)| copy))
+        let snapshots = Snapshots::of(self.working_copy, self.lock)?;
+        let taken = timed("take a snapshot", || match &self.scan {
+            Some(scan) => snapshots.take_scanned(scan),
+            None => snapshots.take(),
+        });
+        Ok(taken?.map(|TreeId(copy)| copy))
     }
 
     fn store_snapshot(&mut self, copy: Id) -> Result<(), Error> {

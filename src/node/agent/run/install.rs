@@ -8,7 +8,7 @@ use ecconfigd_fleet::node::{InstallError, Installation, NodeMemory, NodeTree, Tr
 use ecconfigd_git::protocol::Id;
 use ecconfigd_worktree::{
     FileStatus, GLOBAL, LocalChange, MergeStrategy, RestoreOutcome, SavedEdits, Snapshots, TreeId,
-    TreeRejection, TreeValidator, UpdatedFiles, edit_ids,
+    TreeRejection, TreeValidator, UpdatedFiles,
 };
 
 use super::Run;
@@ -78,11 +78,7 @@ impl Run<'_> {
         self.state.probe_guard = None;
         self.queue_for_hook(&updated.files);
         let has_removed_edits = removed.is_some();
-        let tracked_edits = if tree.is_modified() {
-            edit_ids(self.working_copy).map_err(Error::from)?.tracked
-        } else {
-            None
-        };
+        let tracked_edits = if tree.is_modified() { self.edit_ids(intent)?.tracked } else { None };
         let confirm = intent.assignment().settings.as_ref().map_or(0, |settings| settings.confirm);
         let time_limit = Duration::from_secs(confirm.into());
         self.installed =
@@ -249,6 +245,7 @@ impl Run<'_> {
     }
 
     fn note_files(&mut self, updated: &UpdatedFiles) {
+        self.scan = None;
         self.events.has_acted = true;
         self.events.has_replaced_tree |= updated.is_new_tree;
     }

@@ -19,11 +19,13 @@ use std::env;
 use std::path::PathBuf;
 
 use ecconfigd_api::NodeFailure;
-use ecconfigd_base::time::unix_now;
+use ecconfigd_base::time::{timed, unix_now};
 use ecconfigd_client::Remote;
 use ecconfigd_fleet::node::{self, HealthCheck, NodeEvent, NodeMemory, NodeTree, RunMode};
 use ecconfigd_git::protocol::Id;
-use ecconfigd_worktree::{EditIds, MergeStrategy, WorkingCopy, WorkingCopyLock, edit_ids};
+use ecconfigd_worktree::{
+    EditIds, MergeStrategy, TreeScan, WorkingCopy, WorkingCopyLock, edit_ids,
+};
 
 use self::install::InstalledTree;
 use crate::Error;
@@ -74,6 +76,8 @@ struct Run<'a> {
     /// Without its memory, which the decisions have.
     state: AgentState,
     live: ScannedDirectory,
+    /// The last scan, unless the files have been replaced since.
+    scan: Option<TreeScan>,
     /// See [`node::LiveDirectory`].
     templates: Option<Id>,
     overrides_candidate: bool,
@@ -127,6 +131,7 @@ pub fn execute(
         commands: commands.as_ref().unwrap_or(&no_commands),
         state,
         live,
+        scan: None,
         templates: None,
         overrides_candidate: false,
         installed: None,
@@ -182,8 +187,12 @@ impl Run<'_> {
             || memory.snapshots().next().is_some()
     }
 
-    fn edit_ids(&self, memory: &NodeMemory) -> Result<EditIds, Error> {
-        Ok(if self.scans(memory) { edit_ids(self.working_copy)? } else { EditIds::default() })
+    fn edit_ids(&mut self, memory: &NodeMemory) -> Result<EditIds, Error> {
+        if !self.scans(memory) {
+            return Ok(EditIds::default());
+        }
+        let scan = self.scan.insert(timed("scan the files", || self.working_copy.scan())?);
+        Ok(edit_ids(self.working_copy, &scan.changes)?)
     }
 
     /// Finds out again which tree the live directory has.

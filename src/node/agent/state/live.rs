@@ -29,7 +29,12 @@ impl ScannedDirectory {
         installed: Option<Self>,
         memory: Option<&NodeMemory>,
     ) -> Result<Self, Error> {
-        Self::with_edits(working_copy, edit_ids(working_copy)?, installed, memory)
+        Self::with_edits(
+            working_copy,
+            edit_ids(working_copy, &working_copy.changes()?)?,
+            installed,
+            memory,
+        )
     }
 
     /// Like [`Self::scan`], if the edits are known.

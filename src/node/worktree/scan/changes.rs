@@ -2,21 +2,14 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::io::Write;
-use std::os::fd::{AsFd, OwnedFd};
-use std::path::Path;
 
 use ecconfigd_base::secret_path;
 use ecconfigd_momentum::is_subversion_metadata;
-use git2::{IndexEntry, ObjectType, Oid};
-use nix::NixPath;
-use nix::fcntl::{AT_FDCWD, AtFlags, OFlag, openat};
-use nix::sys::stat::{Mode, fstatat};
 
+use super::ScannedTree;
 use super::ignore::IgnoreRules;
-use super::{FileStat, ScannedTree};
 use crate::merge::index_conflicts;
-use crate::tree_files::{DIRECTORY, FileVersion, TreeFiles, is_git_internal, parent_directories};
+use crate::tree_files::{FileVersion, TreeFiles, is_git_internal, parent_directories};
 use crate::{Checkout, Error, WorkingCopy, disk, store_file};
 
 /// A file that differs from its checked-out version.
@@ -32,21 +25,35 @@ pub struct LocalChange {
     pub before: Option<FileVersion>,
 }
 
+/// One pass over the files of a working copy.
+pub struct TreeScan {
+    /// All local changes, sorted by path within each checkout.
+    pub changes: Vec<LocalChange>,
+    pub(crate) checkouts: Vec<ScannedTree>,
+}
+
 impl WorkingCopy {
+    /// Compares all files with the checked-out commits.
+    pub fn scan(&self) -> Result<TreeScan, Error> {
+        let mut scan = TreeScan { changes: Vec::new(), checkouts: Vec::new() };
+        for (number, checkout) in self.checkouts.iter().enumerate() {
+            let (changes, scanned) = self.changes_of(number, checkout)?;
+            scan.changes.extend(changes);
+            scan.checkouts.push(scanned);
+        }
+        Ok(scan)
+    }
+
     /// All local changes, sorted by path within each checkout.
     pub fn changes(&self) -> Result<Vec<LocalChange>, Error> {
-        let mut all = Vec::new();
-        for (number, checkout) in self.checkouts.iter().enumerate() {
-            all.extend(self.changes_of(number, checkout)?);
-        }
-        Ok(all)
+        Ok(self.scan()?.changes)
     }
 
     /// The on-disk versions of the tracked files in checkout `number`. Writes changed files to the repository.
     pub fn current_files(&self, number: usize) -> Result<TreeFiles, Error> {
         let checkout = &self.checkouts[number];
         let mut files = checkout.files(checkout.head(self.generation)?)?;
-        for change in self.changes_of(number, checkout)? {
+        for change in self.changes_of(number, checkout)?.0 {
             let stored = self.store(&change)?;
             if change.status == FileStatus::Unknown {
                 continue;
@@ -127,33 +134,43 @@ impl WorkingCopy {
         store_file(&checkout.repository, &checkout.root_in(&self.paths.tree), &change.path)
     }
 
-    fn changes_of(&self, number: usize, checkout: &Checkout) -> Result<Vec<LocalChange>, Error> {
+    fn changes_of(
+        &self,
+        number: usize,
+        checkout: &Checkout,
+    ) -> Result<(Vec<LocalChange>, ScannedTree), Error> {
         let base = checkout.files(checkout.head(self.generation)?)?;
         let index = checkout.index(self.generation)?;
         let scanned = checkout.scan(&self.paths.tree, self.generation, &base, &index)?;
         let conflicting: BTreeSet<Vec<u8>> =
             index_conflicts(&index)?.iter().map(|conflict| conflict.path().to_vec()).collect();
-        let in_index: BTreeSet<Vec<u8>> = index.iter().map(|entry| entry.path).collect();
-        let current = scanned.tracked_files();
         let unknown = self.untracked_files(checkout, &base, &scanned, FileStatus::Unknown)?;
-        let paths: BTreeSet<&Vec<u8>> =
-            base.keys().chain(current.keys()).chain(&unknown).chain(&conflicting).collect();
+        let differing =
+            scanned.tracked.iter().filter(|(path, file)| base.get(*path) != Some(&file.version));
+        let missing = base.keys().filter(|path| !scanned.tracked.contains_key(*path));
+        let paths: BTreeSet<&Vec<u8>> = differing
+            .map(|(path, _)| path)
+            .chain(missing)
+            .chain(&unknown)
+            .chain(&conflicting)
+            .collect();
 
         let change = |path: &Vec<u8>| {
             let before = base.get(path).copied();
-            let after = current.get(path).copied();
-            let status = match (before, after) {
+            let status = match (before, scanned.tracked.get(path)) {
                 _ if conflicting.contains(path) => FileStatus::Conflict,
-                (before, after) if before == after && before.is_some() => return None,
                 (Some(_), Some(_)) => FileStatus::Modified,
-                (Some(_), None) if in_index.contains(path) => FileStatus::Missing,
+                (Some(_), None) if index.get_path(disk::as_path(path), 0).is_some() => {
+                    FileStatus::Missing
+                }
                 (Some(_), None) => FileStatus::Deleted,
                 (None, Some(_)) => FileStatus::Added,
                 (None, None) => FileStatus::Unknown,
             };
-            Some(LocalChange { status, checkout: number, path: path.clone(), before })
+            LocalChange { status, checkout: number, path: path.clone(), before }
         };
-        Ok(paths.into_iter().filter_map(change).collect())
+        let changes = paths.into_iter().map(change).collect();
+        Ok((changes, scanned))
     }
 
     /// The untracked files that git could track, and that have the `wanted` status: `Ignored` or `Unknown`.
@@ -193,23 +210,9 @@ impl WorkingCopy {
 
     /// The local changes, excluding untracked files.
     pub fn tracked_changes(&self) -> Result<Vec<LocalChange>, Error> {
-        if self.checkouts.iter().all(|checkout| self.is_unchanged(checkout) == Some(true)) {
-            return Ok(Vec::new());
-        }
-        tracing::debug!("the working copy differs from the index; comparing all files");
         let mut changes = self.changes()?;
         changes.retain(|change| change.status != FileStatus::Unknown);
         Ok(changes)
-    }
-
-    /// A fast check for local changes. Nodes run it regularly, so it avoids listing directories and reading trees.
-    /// Each file must match its index entry, and the entries must hash to the ID of the checked-out tree.
-    fn is_unchanged(&self, checkout: &Checkout) -> Option<bool> {
-        let index = checkout.index(self.generation).ok().filter(|index| !index.has_conflicts())?;
-        let entries = Vec::from_iter(index.iter());
-        let root = checkout.root_in(&self.paths.tree);
-        let found = tree_id(&root, &open_directory(AT_FDCWD, &root)?, &entries, 0)?;
-        Some(found == checkout.tree(checkout.head(self.generation).ok()??).ok()?)
     }
 }
 
@@ -267,53 +270,4 @@ impl fmt::Display for FileStatus {
             Self::Ignored => "I",
         })
     }
-}
-
-/// The ID of the tree with these entries, whose paths share their first `prefix` bytes. Relies on the index being
-/// sorted like a tree. Returns `None` if a file differs from its entry.
-fn tree_id(root: &Path, directory: &OwnedFd, entries: &[IndexEntry], prefix: usize) -> Option<Oid> {
-    let mut tree = Vec::new();
-    for same in entries.chunk_by(|one, next| first_name(one, prefix) == first_name(next, prefix)) {
-        let entry = &same[0];
-        let name = first_name(entry, prefix);
-        let (mode, name, id) = match name.strip_suffix(b"/") {
-            Some(name) => {
-                let below = open_directory(directory, name)?;
-                (DIRECTORY, name, tree_id(root, &below, same, prefix + name.len() + 1)?)
-            }
-            None if has_stat_of(directory, name, entry) || has_content_of(root, entry) => {
-                (entry.mode, name, entry.id)
-            }
-            None => return None,
-        };
-        write!(tree, "{mode:o} ").ok()?;
-        tree.extend_from_slice(name);
-        tree.push(0);
-        tree.extend_from_slice(id.as_bytes());
-    }
-    Oid::hash_object(ObjectType::Tree, &tree).ok()
-}
-
-/// The path component after the prefix, with a trailing slash if it is a directory.
-fn first_name(entry: &IndexEntry, prefix: usize) -> &[u8] {
-    entry.path[prefix..].split_inclusive(|&byte| byte == b'/').next().unwrap_or_default()
-}
-
-fn open_directory(above: impl AsFd, name: &(impl NixPath + ?Sized)) -> Option<OwnedFd> {
-    let flags = OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
-    openat(above, name, flags, Mode::empty()).ok()
-}
-
-fn has_stat_of(directory: &OwnedFd, name: &[u8], entry: &IndexEntry) -> bool {
-    fstatat(directory, name, AtFlags::AT_SYMLINK_NOFOLLOW).is_ok_and(|found| {
-        let modified = (found.st_mtime, found.st_mtime_nsec);
-        let stat = FileStat { modified, inode: found.st_ino, size: found.st_size as u64 };
-        disk::git_mode_of(found.st_mode) == Some(entry.mode) && stat.matches_index_entry(entry)
-    })
-}
-
-fn has_content_of(root: &Path, entry: &IndexEntry) -> bool {
-    let file = disk::join(root, &entry.path);
-    let found = file.symlink_metadata().ok().and_then(|found| disk::version(&file, &found).ok()?);
-    found == Some(FileVersion { id: entry.id, mode: entry.mode })
 }

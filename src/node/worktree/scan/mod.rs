@@ -3,11 +3,12 @@
 pub mod changes;
 pub mod ignore;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fs::{self, DirEntry, Metadata};
+use std::mem::take;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use git2::{Index, IndexEntry};
@@ -37,6 +38,15 @@ pub struct ScannedFile {
     pub version: FileVersion,
     /// The metadata used to detect changes, or `None` if the file was modified too recently for it to be reliable.
     pub stat: Option<FileStat>,
+    /// The ctime in nanoseconds, which changes with the owner, the mode and the extended attributes.
+    pub status_changed: Option<i64>,
+}
+
+impl ScannedFile {
+    /// A file of which only the content is known.
+    pub fn new(version: FileVersion) -> Self {
+        Self { version, stat: None, status_changed: None }
+    }
 }
 
 impl ScannedTree {
@@ -55,10 +65,12 @@ pub fn scan(
     index: &Index,
     plaintexts: &BTreeSet<Vec<u8>>,
 ) -> Result<ScannedTree, Error> {
-    let index: BTreeMap<_, _> = index.iter().map(|entry| (entry.path.clone(), entry)).collect();
+    let index: HashMap<_, _> =
+        index.iter().map(|mut entry| (take(&mut entry.path), entry)).collect();
     let found = walk(root, excluded)?;
     let now = now();
     let mut scanned = ScannedTree { directories: found.directories, ..ScannedTree::default() };
+    let mut tracked = Vec::with_capacity(index.len());
     for (path, metadata) in found.files {
         let stat = FileStat::of(&metadata);
         let entry = index.get(&path);
@@ -81,10 +93,13 @@ pub fn scan(
         // The file may have been deleted since its directory was read.
         if let Some(version) = version {
             let stat = stat.is_reliable(now).then_some(stat);
-            scanned.tracked.insert(path, ScannedFile { version, stat });
+            let nanoseconds = metadata.ctime().checked_mul(1_000_000_000);
+            let status_changed = nanoseconds.map(|start| start + metadata.ctime_nsec());
+            tracked.push((path, ScannedFile { version, stat, status_changed }));
         }
     }
-    Ok(scanned)
+    // They are nearly sorted, so collecting them is faster than inserting each one.
+    Ok(ScannedTree { tracked: tracked.into_iter().collect(), ..scanned })
 }
 
 /// The coarsest timestamp resolution, apart from file systems that store only whole seconds.
@@ -162,6 +177,12 @@ pub fn walk(root: &Path, excluded: Option<&str>) -> Result<DirectoryWalk, Error>
 }
 
 impl DirectoryWalk {
+    /// The paths of `root` and of everything that was found below it.
+    pub fn paths(&self, root: &Path) -> Vec<PathBuf> {
+        let found = self.files.iter().map(|(path, _)| path).chain(&self.directories);
+        found.map(|path| disk::join(root, path)).chain([root.to_owned()]).collect()
+    }
+
     /// Adds a file, or a directory with everything in it.
     fn add(&mut self, entry: &DirEntry, path: Vec<u8>) -> Result<(), Error> {
         let metadata = match entry.metadata() {

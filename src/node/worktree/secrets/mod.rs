@@ -176,8 +176,10 @@ impl TreeSecrets<'_> {
             // The committed key is still there if somebody has just replaced the ciphertext.
             let known = [secret.committed, secret.current].into_iter().flatten();
             let known: Vec<_> = known.map(|blob| self.cached(blob)).collect::<Result<_, _>>()?;
-            if let Ok(Some(content)) =
-                cache::content_of(&disk::join(&self.working_copy.paths.tree, &secret.path))
+            // A link counts too, as to the directory of an ACME client.
+            let file = disk::join(&self.working_copy.paths.tree, &secret.path);
+            if file.is_file()
+                && let Ok(content) = std::fs::read(&file)
                 && contains_private_key(&content)
                 && !known.iter().flatten().any(|known| *known == content)
             {

@@ -1,6 +1,6 @@
 //! Which files of a tree belong to its snapshot, and the ID that they give it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::{fmt, fs};
 
@@ -11,7 +11,8 @@ use ecconfigd_settings::SETTINGS_FILE;
 use serde::{Deserialize, Serialize};
 use sha1::{Digest, Sha1};
 
-use crate::{Error, FileStatus, TreeFiles, WorkingCopy, WorkingCopyPaths, disk};
+use crate::scan::ScannedFile;
+use crate::{Error, FileStatus, TreeScan, WorkingCopy, WorkingCopyPaths, disk};
 
 /// Identifies a tree by what a mail server reads: its files with the local edits, and secrets as plaintext. Commits,
 /// ciphertexts, the settings file and ignored files do not count. IDs of different working copies are unrelated.
@@ -28,7 +29,7 @@ impl fmt::Display for TreeId {
 #[derive(Default)]
 pub(super) struct TreeContents {
     /// The files that a snapshot copies: tracked ones, those that git would track, and the plaintexts of secrets.
-    pub files: TreeFiles,
+    pub files: BTreeMap<Vec<u8>, ScannedFile>,
     /// The files that move from tree to tree instead: ignored, special and unreadable ones.
     pub carried: Vec<Vec<u8>>,
     pub directories: BTreeSet<Vec<u8>>,
@@ -37,24 +38,31 @@ pub(super) struct TreeContents {
 
 impl TreeContents {
     pub fn of(working_copy: &WorkingCopy) -> Result<Self, Error> {
-        let tree = &working_copy.paths.tree;
-        let generation = working_copy.generation;
-        let mut contents = Self::default();
-        for checkout in &working_copy.checkouts {
-            let base = checkout.files(checkout.head(generation)?)?;
-            let scanned = checkout.scan(tree, generation, &base, &*checkout.index(generation)?)?;
-            for (path, file) in &scanned.tracked {
-                contents.files.insert(checkout.tree_path(path), file.version);
-            }
+        Self::from_scan(working_copy, &working_copy.scan()?)
+    }
 
-            let unknown =
-                working_copy.untracked_files(checkout, &base, &scanned, FileStatus::Unknown)?;
-            for path in unknown.iter().chain(&scanned.plaintexts) {
+    pub fn from_scan(working_copy: &WorkingCopy, scan: &TreeScan) -> Result<Self, Error> {
+        let tree = &working_copy.paths.tree;
+        let mut contents = Self::default();
+        for (number, (checkout, scanned)) in
+            working_copy.checkouts.iter().zip(&scan.checkouts).enumerate()
+        {
+            let tracked =
+                scanned.tracked.iter().map(|(path, file)| (checkout.tree_path(path), *file));
+            contents.files.append(&mut tracked.collect());
+
+            let unknown = scan
+                .changes
+                .iter()
+                .filter(|change| change.checkout == number && change.status == FileStatus::Unknown);
+            for path in unknown.map(|change| &change.path).chain(&scanned.plaintexts) {
                 let path = checkout.tree_path(path);
                 match disk::version_at(tree, &path) {
                     Err(Error::File { source, .. })
                         if source.kind() == ErrorKind::PermissionDenied => {}
-                    version => contents.files.extend(version?.map(|version| (path, version))),
+                    version => contents
+                        .files
+                        .extend(version?.map(|version| (path, ScannedFile::new(version)))),
                 }
             }
             let others = scanned.untracked.keys().chain(&scanned.plaintexts);
@@ -74,7 +82,7 @@ impl TreeContents {
 
     pub fn id(&self, paths: &WorkingCopyPaths) -> Result<TreeId, Error> {
         let mut hash = Sha1::new_with_prefix(salt(paths)?);
-        for (path, version) in &self.files {
+        for (path, ScannedFile { version, .. }) in &self.files {
             let is_ciphertext =
                 secret_path::decrypted(path).is_some_and(|path| self.plaintexts.contains(path));
             if !is_ciphertext && path != SETTINGS_FILE.as_bytes() {

@@ -10,7 +10,7 @@ use git2::{ObjectType, Oid};
 use sha1::{Digest, Sha1};
 
 use super::contents::salt;
-use crate::{Checkout, Error, FileStatus, SecretCache, WorkingCopy, disk};
+use crate::{Checkout, Error, FileStatus, LocalChange, SecretCache, WorkingCopy, disk};
 
 /// Identifies the uncommitted changes of a working copy, apart from those to the settings.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -88,13 +88,13 @@ fn directory_id(
     Ok(finish(hash).into())
 }
 
-/// Scans the tree. An untracked file counts with its size and time, because it may be large or unreadable.
-pub fn edit_ids(working_copy: &WorkingCopy) -> Result<EditIds, Error> {
+/// An untracked file counts with its size and time, because it may be large or unreadable.
+pub fn edit_ids(working_copy: &WorkingCopy, changes: &[LocalChange]) -> Result<EditIds, Error> {
     let tree = &working_copy.paths.tree;
     let mut all = None;
     let mut tracked = None;
-    for change in working_copy.changes()? {
-        let path = working_copy.path_of(&change);
+    for change in changes {
+        let path = working_copy.path_of(change);
         if path == SETTINGS_FILE.as_bytes() {
             continue;
         }

@@ -36,7 +36,9 @@ pub use self::saved_edits::SavedEdits;
 use self::slot::SnapshotSlot;
 use crate::recover::remove_tree::remove_tree;
 use crate::swap::exchange::exchange_files;
-use crate::{Error, LocalChange, Updater, WorkingCopy, WorkingCopyLock, WorkingCopyPaths, disk};
+use crate::{
+    Error, LocalChange, TreeScan, Updater, WorkingCopy, WorkingCopyLock, WorkingCopyPaths, disk,
+};
 
 const SPARE: &str = "spare";
 const LIVE: &str = "live";
@@ -61,10 +63,15 @@ impl<'a> Snapshots<'a> {
     /// # Errors
     /// [`Error::File`] if a file cannot be read or the disk is full. The other snapshots are not affected.
     pub fn take(&self) -> Result<Option<TreeId>, Error> {
+        self.take_scanned(&self.working_copy.scan()?)
+    }
+
+    /// Like [`Self::take`], for the files of a `scan` since the last update.
+    pub fn take_scanned(&self, scan: &TreeScan) -> Result<Option<TreeId>, Error> {
         let paths = &self.working_copy.paths;
         // A revert must not have to create this.
         disk::create_private_directory(&paths.set_aside())?;
-        let contents = TreeContents::of(self.working_copy)?;
+        let contents = TreeContents::from_scan(self.working_copy, scan)?;
         let id = contents.id(paths)?;
         let spare = slot(paths, SPARE);
         let filled = spare.fill(self.working_copy, &contents, id);
@@ -74,8 +81,6 @@ impl<'a> Snapshots<'a> {
             return filled.and(removed).map(|()| None);
         }
 
-        // Otherwise a power failure could keep the name but lose files, and a revert would install what is left.
-        disk::sync_file_system(&spare.0)?;
         let snapshot = slot(paths, id);
         if snapshot.0.exists() {
             exchange_files(&spare.0, &snapshot.0).map_err(Error::file(&snapshot.0))?;

@@ -1,5 +1,6 @@
 //! Swaps a snapshot in, and puts the replaced tree away. Every step after the first rename can be repeated.
 
+use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::{fs, io};
@@ -50,8 +51,9 @@ pub(super) fn restore(working_copy: &mut WorkingCopy, id: TreeId) -> Result<Rest
         }
     }
     // A mail server that starts right after the swap needs them, as after a power failure.
-    for path in TreeContents::of(working_copy)?.carried {
-        carry(&paths.tree, &snapshot.tree(), &path, |old, new| fs::hard_link(old, new));
+    let carried = TreeContents::of(working_copy)?.carried;
+    for path in &carried {
+        carry(&paths.tree, &snapshot.tree(), path, |old, new| fs::hard_link(old, new));
     }
 
     let generation = working_copy.next_generation();
@@ -62,12 +64,20 @@ pub(super) fn restore(working_copy: &mut WorkingCopy, id: TreeId) -> Result<Rest
     }
     let restoring = restoring(&paths, generation);
     rename(&snapshot.0, &restoring.0)?;
+    let parents = carried.iter().flat_map(|path| parent_directories(path));
+    let mut written =
+        BTreeSet::from_iter(parents.map(|parent| disk::join(&restoring.tree(), parent)));
+    written.extend([paths.snapshots(), restoring.0.clone(), restoring.tree()]);
     for (number, checkout) in working_copy.checkouts.iter().enumerate() {
+        written.extend([
+            checkout.root_in(&restoring.tree()).join(".git"),
+            checkout.repository.path().join("worktrees"),
+        ]);
         rename(&restoring.git_metadata(number), &generation.directory(checkout.repository.path()))?;
         // If this fails on a full disk, eccfg still refuses to commit the plaintexts, and the mail comes first.
         let _ = working_copy.secrets().exclude(checkout, placed::read(checkout, Some(generation))?);
     }
-    disk::sync_file_system(&restoring.0)?;
+    disk::sync_all(&Vec::from_iter(written))?;
     exchange_files(&restoring.tree(), &paths.tree).map_err(Error::file(&paths.tree))?;
 
     // The snapshot may belong to another subcluster.
@@ -178,7 +188,8 @@ fn lost_edits(
             .map(|secret| secret.path),
     );
     edited.retain(|path| {
-        disk::version_at(&live.paths.tree, path).ok() != Some(contents.files.get(path).copied())
+        disk::version_at(&live.paths.tree, path).ok()
+            != Some(contents.files.get(path).map(|file| file.version))
     });
     Ok(edited)
 }

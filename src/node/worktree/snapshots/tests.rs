@@ -481,8 +481,7 @@ fn fault_at_any_file_operation_loses_no_snapshot_and_no_edit() {
         node.take();
         return;
     }
-    let calls =
-        "rename renameat2 linkat unlink unlinkat rmdir mkdir write chmod syncfs fsync".split(' ');
+    let calls = "rename renameat2 linkat unlink unlinkat rmdir mkdir write chmod fsync".split(' ');
     for call in calls {
         for fault in ["signal=KILL", "error=EIO"] {
             for is_edited in [false, true] {

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirBuilder};
 use std::os::unix::fs::{MetadataExt, symlink};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::{io, thread};
 
 use git2::Repository;
@@ -32,6 +32,8 @@ pub struct TreeBuilder<'a> {
     scanned: &'a ScannedTree,
     /// The directories created so far, relative to `new`.
     directories: BTreeSet<Vec<u8>>,
+    /// The files that are not links to those of the old tree.
+    written: Vec<PathBuf>,
     last_source: LastDirectory<'a>,
     last_target: LastDirectory<'a>,
 }
@@ -50,6 +52,7 @@ impl<'a> TreeBuilder<'a> {
             new,
             scanned,
             directories: BTreeSet::new(),
+            written: Vec::new(),
             last_source: LastDirectory::below(old),
             last_target: LastDirectory::below(new),
         }
@@ -57,7 +60,7 @@ impl<'a> TreeBuilder<'a> {
 
     /// Puts `files`, `plaintexts` and all untracked files into the new tree. Returns the on-disk state of `files`.
     pub fn build(
-        mut self,
+        &mut self,
         files: &TreeFiles,
         plaintexts: &Plaintexts,
         cache: &SecretCache,
@@ -85,6 +88,12 @@ impl<'a> TreeBuilder<'a> {
         }
         self.copy_directory_metadata()?;
         Ok(placed)
+    }
+
+    /// The files and directories that have to be synced.
+    pub fn written(self) -> Vec<PathBuf> {
+        let directories = self.directories.iter().map(|path| disk::join(self.new, path));
+        self.written.into_iter().chain(directories).collect()
     }
 
     /// Like [`Self::build`], but leaves out everything that the old tree already has.
@@ -139,6 +148,7 @@ impl<'a> TreeBuilder<'a> {
     fn write_plaintext(&mut self, path: &[u8], content: &[u8]) -> Result<(), Error> {
         self.create_parents(path)?;
         let file = disk::join(self.new, path);
+        self.written.push(file.clone());
         create_plaintext(&file, content).map_err(Error::file(&file))
     }
 
@@ -158,6 +168,7 @@ impl<'a> TreeBuilder<'a> {
         }
         let old = disk::join(self.old, path);
         let new = disk::join(self.new, path);
+        self.written.push(new.clone());
         match duplicate(&old, &new) {
             // The file was deleted since it was scanned.
             Err(error) if disk::is_absent(&error) => Ok(()),
@@ -168,6 +179,7 @@ impl<'a> TreeBuilder<'a> {
     fn new_file(&mut self, path: &[u8], version: FileVersion) -> Result<NewFile, Error> {
         let file = disk::join(self.new, path);
         self.create_parents(path)?;
+        self.written.push(file.clone());
         let content = self.repository.find_blob(version.id)?.content().to_vec();
         let scanned = self.scanned;
         let existed = scanned.tracked.contains_key(path) || scanned.untracked.contains_key(path);

@@ -17,14 +17,11 @@ pub fn exchange_files(one: &Path, other: &Path) -> io::Result<()> {
     renameat_with(CWD, one, CWD, other, RenameFlags::EXCHANGE).map_err(io::Error::from)
 }
 
-/// Syncs the new tree and swaps it with the old one, or moves it into place if there is no old tree. On failure,
+/// Swaps the new tree with the old one, or moves it into place if there is no old tree. On failure,
 /// nothing has been swapped.
 pub fn exchange_trees(paths: &WorkingCopyPaths) -> Result<(), Error> {
     let new = &paths.other_tree;
     let tree = &paths.tree;
-    // Otherwise a power failure could keep the swap but lose the content of the new files. This also covers git's
-    // metadata and objects.
-    disk::sync_file_system(new)?;
     match renameat_with(CWD, new, CWD, tree, RenameFlags::EXCHANGE) {
         Ok(()) => Ok(()),
         Err(Errno::NOENT) => fs::rename(new, tree).map_err(Error::file(tree)),

@@ -35,7 +35,7 @@ pub struct NewFile {
 impl NewFile {
     pub fn write(&self) -> Result<ScannedFile, Error> {
         let metadata = self.write_with_metadata().map_err(Error::file(&self.file))?;
-        Ok(ScannedFile { version: self.version, stat: Some(FileStat::of(&metadata)) })
+        Ok(ScannedFile { stat: Some(FileStat::of(&metadata)), ..ScannedFile::new(self.version) })
     }
 
     fn write_with_metadata(&self) -> io::Result<Metadata> {

@@ -256,7 +256,7 @@ fn local_files(
             path: checkout.tree_path(&path),
         })?;
         let version = disk::store_blob(&checkout.repository, &file, mode)?;
-        scanned.tracked.insert(path, ScannedFile { version, stat: None });
+        scanned.tracked.insert(path, ScannedFile::new(version));
     }
     Ok(scanned.tracked_files())
 }

@@ -1,6 +1,7 @@
 //! Applies a planned update by building the new tree and swapping it with the old one.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use ecconfigd_base::time::timed;
@@ -115,10 +116,16 @@ impl Updater<'_> {
     ) -> Result<(), Error> {
         let paths = &self.working_copy.paths;
         let exchange = || {
-            self.build_tree(plans, generation)?;
+            let mut written = self.build_tree(plans, generation)?;
             if let Some(validator) = validator {
                 validator.validate(&paths.other_tree)?;
             }
+            for checkout in &self.working_copy.checkouts {
+                written.push(checkout.root_in(&paths.other_tree).join(".git"));
+                written.extend(generation.unsynced_files(checkout.repository.path())?);
+            }
+            // Otherwise a power failure could keep the swap but lose the content of the new files.
+            timed("sync the new tree", || disk::sync_all(&written))?;
             // Without the record, a crash after the swap would lose concurrent edits, and leave a trial's files live.
             intent.write(paths)?;
             timed("swap the trees", || exchange_trees(paths))
@@ -147,25 +154,32 @@ impl Updater<'_> {
         let generation = self.working_copy.next_generation();
         let built = self.build_tree(&plan.checkouts, generation);
         let result =
-            built.and_then(|()| Ok(validator.validate(&self.working_copy.paths.other_tree)?));
+            built.and_then(|_| Ok(validator.validate(&self.working_copy.paths.other_tree)?));
         discard_other_tree(&self.working_copy.paths)?;
         result
     }
 
-    fn build_tree(&self, plans: &[CheckoutPlan], generation: Generation) -> Result<(), Error> {
+    /// Returns the files and directories that it has written.
+    fn build_tree(
+        &self,
+        plans: &[CheckoutPlan],
+        generation: Generation,
+    ) -> Result<Vec<PathBuf>, Error> {
+        let mut written = Vec::new();
         let new_tree = &self.working_copy.paths.other_tree;
         let cache = self.working_copy.secrets().cache();
         discard_other_tree(&self.working_copy.paths)?;
         for (checkout, plan) in self.working_copy.checkouts.iter().zip(plans) {
             let old = checkout.root_in(&self.working_copy.paths.tree);
             let new = checkout.root_in(new_tree);
-            let builder = TreeBuilder::new(&checkout.repository, &old, &new, &plan.scanned);
+            let mut builder = TreeBuilder::new(&checkout.repository, &old, &new, &plan.scanned);
             timed(format_args!("build the new tree of {}", checkout.subcluster), || {
                 let placed = builder.build(&plan.merged.files, &plan.plaintexts, &cache)?;
                 self.write_git_state(checkout, plan, generation, &placed)
             })?;
+            written.extend(builder.written());
         }
-        Ok(())
+        Ok(written)
     }
 
     /// Writes the new tree's commit and index. `placed` lists the files in the new tree.
@@ -271,7 +285,7 @@ fn entry_with_stat(
     now: Duration,
 ) -> IndexEntry {
     let mut entry = index_entry(path.to_vec(), version, 0);
-    if let Some(ScannedFile { version: in_tree, stat: Some(stat) }) = placed
+    if let Some(ScannedFile { version: in_tree, stat: Some(stat), .. }) = placed
         && *in_tree == version
         && stat.is_reliable(now)
     {

@@ -85,11 +85,9 @@ impl ReceivedReport {
         self.secret_failure.as_deref().filter(is_shown).or(self.report.failure.as_deref())
     }
 
-    /// The node's error, with the output if [`Self::failure_for`] has that.
-    pub fn error_for(&self, app: &App, caller: &Caller) -> Option<String> {
-        let error = self.report.error.clone()?;
-        let failure = self.failure_for(app, caller).filter(|failure| failure.has_command_output());
-        Some(failure.map_or(error, NodeFailure::one_line))
+    /// [`Self::failure_for`], if that has the output of a command, which the node's error then lacks.
+    pub fn output_for(&self, app: &App, caller: &Caller) -> Option<&NodeFailure> {
+        self.failure_for(app, caller).filter(|failure| failure.has_command_output())
     }
 
     pub(super) fn drop_failure(&mut self) {

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use ecconfigd_api::query::parameter;
-use ecconfigd_api::{NodeRevision, NodeStatus, X_SILENT_MEMBERS};
+use ecconfigd_api::{NodeFailure, NodeRevision, NodeStatus, X_SILENT_MEMBERS};
 use ecconfigd_control::fleet::{self, FleetRow};
 use ecconfigd_control::node_reports::{AllReports, ReceivedReport, now};
 use ecconfigd_control::{App, Caller, Error, node_keys};
@@ -103,7 +103,7 @@ fn write_list(
             health_checked: received.health_checked(),
             error: row.verdict.failure.clone().map(|error| match restricted {
                 Some(name) => format!("the details require access to subcluster {name}"),
-                None => received.error_for(app, caller).unwrap_or(error),
+                None => received.output_for(app, caller).map_or(error, NodeFailure::one_line),
             }),
             failure: received.failure_for(app, caller).filter(|_| may_read).cloned().map(Box::new),
             restart: report.restart.clone(),

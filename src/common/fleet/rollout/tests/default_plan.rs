@@ -50,6 +50,35 @@ fn next_mail_server_takes_the_place_of_one_that_does_not_fetch() {
 }
 
 #[test]
+fn edited_mail_server_confirms_only_if_there_is_no_other() {
+    check(&[
+        "commit a, 0 confirmed edited, = running updates 2211, 1 rejected, = stopped 1111",
+        "commit a, 0 confirmed edited, 1 confirmed, = running updates 2222",
+        "hold 1, hold 2, hold 3, commit a, 0 confirmed edited, = complete 2222",
+    ]);
+}
+
+#[test]
+fn commit_that_restores_stable_files_withdraws_what_it_takes_back() {
+    let mut site = Site::with_defaults("", 2);
+    site.run("commit a, 0 confirmed, 1 confirmed");
+    let reverted = site.assignment(&site.west[0]).release;
+    site.run("commit a, = running updates 32");
+    let [first, other] = [0, 1].map(|index| site.assignment(&site.west[index]));
+    assert!(first.is_restored && first.is_withdrawn(reverted));
+    assert!(!other.is_restored && !other.is_withdrawn(reverted));
+
+    // Bringing the change back is an ordinary commit, and so is one that leaves other files.
+    for file in ["a", "b"] {
+        site.run("0 confirmed, 1 confirmed");
+        let before = site.assignment(&site.west[0]).release;
+        site.commit("west", file, "");
+        let first = site.assignment(&site.west[0]);
+        assert!(!first.is_restored && !first.is_withdrawn(before), "{file}");
+    }
+}
+
+#[test]
 fn commit_replaces_the_candidate_for_one_bake_time_and_on_the_same_node() {
     check(&[
         "commit a, 0 baking, wait 30, commit b, = running updates 3111, 0 baking, wait 1, commit c, = running bake 3111",

@@ -9,11 +9,9 @@ use proptest::prelude::RngExt;
 use proptest::test_runner::{RngAlgorithm, TestRng};
 
 use super::Site;
+use super::plain_host::PlainHost;
 use super::site::time;
-use crate::node::{
-    AssignedFiles, BuildAbility, MailServerControl, NodeAction, NodeFacts, NodeMemory, NodeTree,
-    TrialOutcome,
-};
+use crate::node::{AssignedFiles, NodeEvent, NodeHost, NodeMemory, NodeTree, RunMode, run};
 use crate::rollout::NodeObservation;
 
 const CHANGES: usize = 200;
@@ -65,28 +63,21 @@ impl Node {
         let assignment = Assignment { settings: Some(settings), ..site.assignment(&self.name) };
         let [release, stable] =
             [assignment.release, assignment.stable].map(|own| Some(tree(own).files));
-        self.memory.receive("west", assignment, AssignedFiles { release, stable });
-
-        let now = site.now * 1000;
+        let files = AssignedFiles { release, stable };
         let is_up = !self.restart.contains(&site.now);
-        self.memory.record_health(is_up, now);
-        let facts = NodeFacts {
+        let mut host = PlainHost {
+            now: site.now * 1000,
+            is_up,
             live: self.memory.current(),
-            is_checked_out: true,
-            build: BuildAbility::Possible,
-            templates: None,
-            are_found_files_pending: false,
-            control: MailServerControl::Reload,
+            assignment,
+            files,
         };
-        let action = self.memory.next(&facts, now);
-        if let NodeAction::Try(tree) = action {
-            let trial = self.memory.begin_trial(tree);
-            let outcome = if is_up { TrialOutcome::Passed } else { TrialOutcome::Down };
-            self.memory.end_trial(trial, outcome, &facts, now);
-            self.memory.keep_snapshot(tree.files);
-        }
+        let events = [NodeEvent::Assigned(host.fetch()), NodeEvent::Checked(host.check_health())];
+        let Ok(end) = run(&mut self.memory, &mut host, RunMode::default(), events) else {
+            unreachable!()
+        };
         // A pull goes on until the health checks have decided.
-        let is_done = self.updates == UpdateMethod::Timer && action != NodeAction::Wait;
+        let is_done = self.updates == UpdateMethod::Timer && !end.is_waiting;
         self.next_poll = site.now + if is_done { TIMER_PERIOD } else { TICK };
 
         let agent =

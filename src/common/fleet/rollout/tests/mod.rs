@@ -1,6 +1,7 @@
 mod default_plan;
 mod good_changes;
 mod lost;
+mod plain_host;
 mod queue;
 mod site;
 mod waves;

@@ -191,12 +191,17 @@ fn withdrawn_revisions_are_bounded() {
 }
 
 #[test]
-fn nodes_forget_their_failures_after_a_retry_an_undo_and_the_end_of_a_stop() {
-    for script in ["retry", "commit a, 01 confirmed, commit a undo=2", "commit a, abort, commit a"]
-    {
+fn only_a_retry_clears_all_failures() {
+    for (script, retries) in [
+        ("retry", 1),
+        ("commit a, abort, retry", 1),
+        ("commit a, abort, commit b retry", 1),
+        ("commit a, 01 confirmed, commit a undo=2", 0),
+        ("commit a, abort, commit a", 0),
+    ] {
         let mut site = Site::new("", 2);
         site.run(script);
-        assert_eq!(site.assignment("w0").retries, 1, "{script}");
+        assert_eq!(site.assignment("w0").retries, retries, "{script}");
     }
 }
 

@@ -272,6 +272,7 @@ impl Site {
                 "unhealthy" => agent.health = NodeHealth::Unhealthy,
                 "failing" => agent.health = NodeHealth::Unknown,
                 "waiting" => (agent.checked_out, agent.loaded) = (stable.id(), Some(stable.id())),
+                "edited" => agent.is_edited = true,
                 "untried" => agent.stable_works = false,
                 "manager" => agent = agent.of_manager(),
                 "timer" => agent.updates = UpdateMethod::Timer,

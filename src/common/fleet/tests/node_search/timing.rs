@@ -127,6 +127,15 @@ fn recovered_node_does_not_return_to_a_snapshot_that_has_just_failed() {
 }
 
 #[test]
+fn round_that_starts_on_a_withdrawn_release_tries_the_other_withdrawn_ones_last() {
+    let mut node = Node::watching();
+    node.assign(2, 0, []);
+    node.checks("+");
+    node.assign(0, 0, [1, 2]);
+    assert_eq!(node.checks("-"), installs([0]));
+}
+
+#[test]
 fn restart_passes_but_a_crash_or_a_crash_loop_reverts() {
     for (checks, expected) in [
         ("+--", waits()),

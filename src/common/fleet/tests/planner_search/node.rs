@@ -132,13 +132,24 @@ impl Node {
             self.rejected = 0;
         }
         let stable = history.tree(id.subcluster, assignment.stable);
+        let wanted = history.tree(id.subcluster, assignment.release);
+        // It forgets the failures of what has been taken back, once it has left that.
+        for count in (0..=history.len()).filter(|_| !assignment.is_stopped()) {
+            let tree = history.tree_after(id.subcluster, count);
+            let is_in_use = [stable, wanted, self.runs].contains(&tree);
+            if !is_in_use && assignment.is_withdrawn(history.release(id.subcluster, count)) {
+                self.rejected &= !(1 << tree);
+                self.snapshots.retain(|snapshot| {
+                    *snapshot != tree || history.effect(id, tree) == Effect::Good
+                });
+            }
+        }
         // The bake time of a stable release is not worth states of its own.
         if self.runs == stable && self.is_healthy() && history.effect(id, stable) != Effect::Late {
             self.is_baked = true;
             self.snapshots = vec![stable];
         }
 
-        let wanted = history.tree(id.subcluster, assignment.release);
         // A node adopts an assigned release with the tree that it runs, without a load.
         let installed = if self.runs == wanted {
             assignment.release

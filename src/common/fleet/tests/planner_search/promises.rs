@@ -175,7 +175,7 @@ pub fn check_step(site: &Site, outcome: &Outcome<'_>) -> Checked {
     }
     for subcluster in site.subclusters() {
         check_stable(site, outcome, subcluster)?;
-        check_retries(outcome, subcluster)?;
+        check_retries(site, outcome, subcluster)?;
     }
     for id in site.nodes() {
         let [old, new] = [outcome.before, outcome.after].map(|world| world.assignment(id));
@@ -260,21 +260,19 @@ fn check_stable(site: &Site, outcome: &Outcome<'_>, subcluster: usize) -> Checke
 }
 
 /// A node that forgot its failures for any other reason would load them again and again.
-fn check_retries(outcome: &Outcome<'_>, subcluster: usize) -> Checked {
+fn check_retries(site: &Site, outcome: &Outcome<'_>, subcluster: usize) -> Checked {
     let Outcome { before, after, .. } = outcome;
-    let is_requested = match outcome.event {
+    let is_retried = |subcluster| match outcome.event {
         Some(Event::Command(named, RolloutAction::Retry)) => named == subcluster,
-        Some(Event::Commit(change)) => {
-            retries_in(before, change, subcluster)
-                || change.reaches(subcluster) && change.undoes.is_some()
-        }
+        Some(Event::Commit(change)) => retries_in(before, change, subcluster),
         _ => false,
     };
     let has_stop_ended = before.is_stopped(subcluster) && !after.is_stopped(subcluster);
     let [old, new] = [before, after].map(|world| world.assignment(NodeId::canary(subcluster)));
     ensure(
-        (old.retries != new.retries) == (is_requested || has_stop_ended),
-        "nodes forget their failures after a retry, an undo or the end of a stop, and only then",
+        (old.retries != new.retries)
+            == (is_retried(subcluster) || has_stop_ended && site.subclusters().any(is_retried)),
+        "nodes forget all their failures after a retry that concerns them, and only then",
     )
 }
 

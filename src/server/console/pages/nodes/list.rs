@@ -97,8 +97,7 @@ fn table(visit: &Visit, rows: &[FleetRow<'_>]) -> HtmlTable {
                 }
                 _ if row.state() == NodeState::Failed
                     && let Some(failure) =
-                        row.received.failure_for(&visit.app, &visit.visitor.caller)
-                    && failure.has_command_output() =>
+                        row.received.output_for(&visit.app, &visit.visitor.caller) =>
                 {
                     failure.reason().into()
                 }
