@@ -197,6 +197,30 @@ fn agent_cannot_print() {
 }
 
 #[test]
+fn nothing_that_a_run_imports_starts_a_run() {
+    let mut imports: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for (path, text) in sources() {
+        let Ok(below) = path.strip_prefix("src/node/agent") else { continue };
+        let module = Path::new(below.iter().next().unwrap()).file_stem().unwrap();
+        let statements = text.split(';').filter_map(|statement| {
+            statement.split_once("use crate::").or(statement.split_once("use super::"))
+        });
+        let words = statements.flat_map(|(_, paths)| paths.split([':', '{', '}', ',', ' ', '\n']));
+        imports.entry(module.display().to_string()).or_default().extend(words.map(str::to_owned));
+    }
+
+    let mut reached = BTreeSet::from(["run"]);
+    let mut queue = vec!["run"];
+    while let Some(module) = queue.pop() {
+        for import in imports.get(module).into_iter().flatten() {
+            assert_ne!(import, "run", "{module} is in an import circle with run");
+            queue.extend(reached.insert(import).then_some(import.as_str()));
+        }
+    }
+    assert!(reached.contains("state") && imports["monitor"].contains("run"));
+}
+
+#[test]
 fn every_crate_states_its_invariant() {
     for member in crates() {
         let text = member.read("lib.rs");

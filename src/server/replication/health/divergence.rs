@@ -32,11 +32,14 @@ impl HistorySample {
         {
             return Some(hash == own_hash);
         }
-        // Within one history, a later leader never has a lower index.
-        let mut both = [self.last?, own.applied?];
-        both.sort_by_key(|id| id.index);
-        (both[0].leader_id > both[1].leader_id).then_some(false)
+        let (other, own) = (self.last?, own.applied?);
+        (contradicts(other, own) || contradicts(own, other)).then_some(false)
     }
+}
+
+/// Whether `entry` cannot be in the history that has `applied`. Within one, a later leader always has a higher index.
+pub(crate) fn contradicts(entry: LogId, applied: LogId) -> bool {
+    entry.index <= applied.index && entry.leader_id > applied.leader_id
 }
 
 /// How a member's history compares with those of the voters.

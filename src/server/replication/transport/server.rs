@@ -26,6 +26,7 @@ use super::wire::{
     STATUS, STORE_SECRET_KEY, SUCCESSOR, SnapshotRequest, TRANSFER_LEADERSHIP, VOTE,
 };
 use super::{body, transfer};
+use crate::health::divergence::contradicts;
 use crate::leadership::{self, channel};
 use crate::member::Member;
 use crate::membership::KeyRight;
@@ -186,6 +187,14 @@ async fn append_entries(local: &Member, request: AppendEntriesRequest<Types>) ->
     // openraft would acknowledge heartbeats, so this member would count toward a quorum that cannot commit.
     if local.machine.state.database.write_time() > MAX_APPEND_TIME {
         return Err(unavailable("this server cannot write to its replication log"));
+    }
+    // Until the members have compared their histories, openraft would put the leader's entries on top of this one.
+    let mut entries =
+        request.prev_log_id.iter().chain(request.entries.iter().map(|entry| &entry.log_id));
+    if let Some(applied) = local.machine.state.current().applied
+        && entries.any(|entry| contradicts(*entry, applied))
+    {
+        return Err(unavailable(Impairment::Diverged));
     }
     let response = local.raft.append_entries(request).await.map_err(unavailable)?;
     let response: AppendResponse = response.map_err(Into::into);
