@@ -126,15 +126,22 @@ impl Assignment {
         ranges.any(|range| range.last == RevisionRange::OPEN_END)
     }
 
+    /// The ranges that the assigned release has taken back, each with a name for [`Release::half`].
+    pub fn undone(&self) -> impl Iterator<Item = (&'static str, RevisionRange)> {
+        let own = self.withdrawn.own.iter().map(|range| ("", *range));
+        let ranges = own.chain(self.withdrawn.global.iter().map(|range| (GLOBAL, *range)));
+        ranges.filter(|(name, range)| {
+            range.last != RevisionRange::OPEN_END
+                && !range.contains(self.release.half(name).revision)
+        })
+    }
+
     /// Whether the last change of the assigned release, in either half, has taken `release` back.
     pub fn is_undo_of(&self, release: Release) -> bool {
-        let ends = |ranges: &[RevisionRange], other: NumberedCommit, assigned: NumberedCommit| {
-            ranges
-                .iter()
-                .any(|range| range.contains(other.revision) && range.last + 1 == assigned.revision)
-        };
-        ends(&self.withdrawn.own, release.own, self.release.own)
-            || ends(&self.withdrawn.global, release.global, self.release.global)
+        self.undone().any(|(name, range)| {
+            range.contains(release.half(name).revision)
+                && range.last + 1 == self.release.half(name).revision
+        })
     }
 
     /// Whether the rollout of `release` was stopped, or it has an undone change that the assigned release lacks.
@@ -168,22 +175,6 @@ pub struct WithdrawnRevisions {
     pub own: Vec<RevisionRange>,
     /// The revisions of `global`.
     pub global: Vec<RevisionRange>,
-}
-
-impl WithdrawnRevisions {
-    /// The ranges that were taken back since `before`, each with a name for [`Release::half`]. A stop is not among them.
-    pub fn undone_since(&self, before: &Self) -> Vec<(&'static str, RevisionRange)> {
-        let mut undone = Vec::new();
-        for (name, ranges, known) in
-            [("", &self.own, &before.own), (GLOBAL, &self.global, &before.global)]
-        {
-            let new = ranges
-                .iter()
-                .filter(|range| range.last != RevisionRange::OPEN_END && !known.contains(range));
-            undone.extend(new.map(|range| (name, *range)));
-        }
-        undone
-    }
 }
 
 /// Consecutive revisions of one subcluster.

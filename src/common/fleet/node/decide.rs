@@ -398,7 +398,8 @@ impl NodeMemory {
             _ => false,
         };
         let mut trees = self.after_current(self.round_order(facts));
-        if matches!(&self.phase, Phase::Loading(round) if round.failed_trials == 0) {
+        let is_first = matches!(&self.phase, Phase::Loading(round) if round.failed_trials == 0);
+        if is_first && self.is_withdrawn(self.current) {
             trees.sort_by_key(|tree| self.is_withdrawn(*tree));
         }
         trees.into_iter().find(|tree| !has_had_its_round(*tree))

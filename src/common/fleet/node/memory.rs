@@ -391,10 +391,10 @@ impl NodeMemory {
         self.strikes.retain(|strike| !strike.tree.is_same(tree));
     }
 
-    /// Forgets the failures of the releases that `assignment` is the first to take back. If an earlier release with the
+    /// Forgets the failures of the releases that `assignment` takes back. If an earlier release with the
     /// same undone change is confirmed here, that change is not the cause, and the next release still has the fault.
     fn forget_undone_failures(&mut self, assignment: &Assignment) {
-        for (subcluster, range) in assignment.withdrawn.undone_since(&self.assignment.withdrawn) {
+        for (subcluster, range) in assignment.undone() {
             let has_change =
                 |tree: NodeTree| range.contains(tree.release.half(subcluster).revision);
             let working = self

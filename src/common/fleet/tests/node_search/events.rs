@@ -226,7 +226,10 @@ impl Event {
             }
             Self::MailServerRestarts => host.restart(scenario),
             Self::StopsWorking(release) => host.broken = Some(release),
-            Self::SnapshotIsLost(release) => host.lost = Some(release),
+            Self::SnapshotIsLost(release) => {
+                host.lost = Some(release);
+                world.observer.note_lost_snapshot(release);
+            }
             Self::PersonEdits(edit) => host.write(Files { edit: Some(edit), ..host.live }),
             Self::PersonDiscardsEdit => {
                 host.write(Files::of(host.live.release));

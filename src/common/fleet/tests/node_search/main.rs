@@ -138,7 +138,7 @@ fn first_contact() {
 #[test]
 #[ignore = "takes minutes; .ci/extended runs it"]
 fn large_scopes() {
-    for scope in [
+    let scopes = [
         Scope::with_restart(Start::Identical, 1, &[&[Good], ANY, ANY]),
         Scope::with_restart(Start::Identical, 2, &[&[Good], ANY]),
         Scope::manual(Start::Identical, 1, &[&[Good], ANY, ANY]),
@@ -153,7 +153,11 @@ fn large_scopes() {
         Scope::manual(Start::Identical, 1, &[&[Good], ANY, &[Good, Open, Invalid]]).in_waves(),
         Scope::manual(Start::Identical, 2, &[&[Good], ANY]).beside(Neighbor::Filter),
         Scope::with_restart(Start::Identical, 2, &[&[Good], ANY]).beside(Neighbor::MailServer),
-    ] {
-        scope.check();
-    }
+    ];
+    // Each has its own thread, so that one run shows the counterexamples of all.
+    std::thread::scope(|threads| {
+        for scope in &scopes {
+            threads.spawn(|| scope.check());
+        }
+    });
 }

@@ -82,8 +82,15 @@ impl Observer {
         if after.assigned == after.stable {
             self.stops_wave = None;
         }
-        let taken_back = |orders: Orders| orders.withdrawn.without(orders.stopped);
-        self.forget(taken_back(after).without(taken_back(before)));
+        self.note_fetch(after);
+    }
+
+    pub fn note_fetch(&mut self, orders: Orders) {
+        self.forget(orders.withdrawn.without(orders.stopped));
+    }
+
+    pub fn note_lost_snapshot(&mut self, release: u8) {
+        self.worked = self.worked.without(Releases::from_iter([release]));
     }
 
     pub fn note_write(&mut self) {
@@ -140,13 +147,17 @@ impl Observer {
         if files.edit.is_none() {
             self.failed_alone.add(files.release);
         }
-        seen.rejected = Some((files.release, host.has_outage));
+        if let Some((earlier, true)) = seen.rejected.replace((files.release, host.has_outage)) {
+            self.unlucky.add(earlier);
+        }
     }
 
     /// The daemons have loaded a tree.
     pub fn note_load(&mut self, host: &Host, seen: &mut RunObservations) {
         let Some((release, _)) = seen.rejected else { return };
-        if !host.is_healthy() && !self.has_had_outage && host.loaded.release != release {
+        let is_other_snapshot =
+            host.loaded.release != release && self.has_run.has(host.live.release);
+        if is_other_snapshot && !host.is_healthy() && !self.has_had_outage {
             seen.has_snapshot_failed = true;
             self.failed = self.failed.without(Releases::from_iter([release]));
             self.failed_alone = self.failed_alone.without(Releases::from_iter([release]));
@@ -240,6 +251,9 @@ impl Observer {
         if before.is_up && host.needs_person(scenario) {
             self.has_died_of_load = true;
         }
+        if has_passed.is_none() && (host.needs_person(scenario) || host.is_neighbor_down()) {
+            self.suspects.add(files.release);
+        }
         // The second trial decides, whatever ends it.
         if self.interrupted.has(files.release) && has_passed.is_none() {
             self.failed.add(files.release);
@@ -312,9 +326,9 @@ impl Observer {
             host.effect(scenario, files) != Effect::Templates,
             "an update never loads the templates",
         )?;
-        // A node that has confirmed nothing may have nothing else that works.
-        let is_last_resort =
-            files.release == orders.stable && self.last_confirmed.is_none() && !host.is_healthy();
+        // A node without a confirmed snapshot may have nothing else that works.
+        let has_confirmed = self.last_confirmed.is_some() && self.last_confirmed != host.lost;
+        let is_last_resort = files.release == orders.stable && !has_confirmed && !host.is_healthy();
         let has_failed = files.edit.is_none() && self.failed_alone.has(files.release);
         require(
             has_run || is_last_resort || !has_failed,

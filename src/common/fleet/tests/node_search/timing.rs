@@ -400,6 +400,15 @@ fn undo_of_a_change_that_is_confirmed_here_does_not_excuse_a_later_release() {
 }
 
 #[test]
+fn undo_clears_no_failure_before_it_has_reached_the_node() {
+    let mut node = Node::new(Start::Identical, &[Good, Bad]);
+    node.assign(1, 1, []);
+    assert_eq!(node.checks("+"), installs([1, 0]));
+    node.assign(1, 1, [1]);
+    assert_eq!(node.checks("+"), installs([]));
+}
+
+#[test]
 fn held_node_confirms_so_that_its_maintenance_blames_no_release() {
     let mut node = Node::watching();
     node.assign(1, 1, []);

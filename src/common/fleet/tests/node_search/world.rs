@@ -170,6 +170,9 @@ impl World {
         if self.host.is_healthy() {
             self.observer.note_report(scenario, &self.host, self.orders, &memory);
         }
+        if conditions.obstacle != Some(Obstacle::NoServer) {
+            self.observer.note_fetch(self.orders);
+        }
         let mut machine = Machine::new(scenario, self, conditions);
         let mut events = Vec::from_iter(conditions.has_booted.then_some(NodeEvent::Booted));
         if conditions.obstacle != Some(Obstacle::NoServer) {
