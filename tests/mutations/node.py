@@ -143,7 +143,7 @@ MUTATIONS = {
     ),
     # The files for a dead service stay where the mail server would read them.
     "files-stay-for-dead-service": Mutation(
-        TWO_DAEMONS, "node/trial.rs", "None if is_dead && !result.is_live_in_use =>", "None if is_dead =>"
+        TWO_DAEMONS, "node/trial.rs", "None if is_dead && !result.is_in_use =>", "None if is_dead =>"
     ),
     # An undo of anything clears all failures.
     "undo-forgets-all": Mutation(

@@ -16,7 +16,7 @@ const MAX_FAILED_ROUNDS: u32 = 5;
 
 /// What the host knows about the live directory.
 #[derive(Clone, Copy, Debug)]
-pub struct LiveDirectory {
+pub struct LiveFacts {
     /// Its content.
     pub tree: NodeTree,
     /// Whether it has the very commits of the assigned release.
@@ -34,7 +34,7 @@ pub struct LiveDirectory {
 pub(super) struct NodeFacts {
     /// The content of `directory`.
     pub live: NodeTree,
-    pub directory: LiveDirectory,
+    pub directory: LiveFacts,
     /// Whether the node can build a tree of the assigned release.
     pub build: BuildAbility,
     /// What the node can do to its daemons.
@@ -344,7 +344,7 @@ impl NodeMemory {
     }
 
     /// Whether `tree`, which has the assigned release, would replace the site's configuration with the samples.
-    pub fn is_templates(&self, tree: NodeTree, directory: &LiveDirectory) -> bool {
+    pub fn is_templates(&self, tree: NodeTree, directory: &LiveFacts) -> bool {
         // The files that a bootstrap has found are edits on top of the templates.
         let is_replaced = tree.is_modified() && self.is_assigned(directory.tree);
         let is_sample = directory.templates == Some(tree.files) && !is_replaced;
@@ -353,7 +353,7 @@ impl NodeMemory {
 
     /// If the commit of the found files is withdrawn, a snapshot makes them edits again. Without one, the node keeps
     /// them during a stop, and only an undo removes them.
-    fn would_drop_found_files(&self, tree: NodeTree, directory: &LiveDirectory) -> bool {
+    fn would_drop_found_files(&self, tree: NodeTree, directory: &LiveFacts) -> bool {
         let is_stop = tree.position() < directory.tree.position();
         directory.are_found_files_pending
             && self.is_withdrawn(directory.tree)
@@ -365,10 +365,10 @@ impl NodeMemory {
         Some(NodeTree { edits: facts.live.edits, ..tree })
     }
 
-    /// The snapshots, newest first and withdrawn ones last.
+    /// The snapshots, newest first and withdrawn ones last. Of those, one that fails late must not hide the others.
     pub(super) fn ways_back(&self) -> Vec<NodeTree> {
         let mut trees = Vec::from_iter(self.snapshots().map(|(tree, _)| tree));
-        trees.sort_by_key(|tree| self.is_withdrawn(*tree));
+        trees.sort_by_key(|tree| self.is_withdrawn(*tree).then(|| self.is_rejected(*tree)));
         trees
     }
 

@@ -3,7 +3,7 @@
 use ecconfigd_api::{Assignment, NodeFailure};
 use ecconfigd_git::protocol::Id;
 
-use super::decide::LiveDirectory;
+use super::decide::LiveFacts;
 use super::memory::{AssignedFiles, NodeMemory};
 use super::tree::NodeTree;
 use crate::probe::ProbeBaseline;
@@ -125,7 +125,7 @@ pub trait NodeHost {
     fn daemons(&self) -> &[Daemon];
 
     /// The live directory as of the last scan or action.
-    fn live(&self, memory: &NodeMemory) -> LiveDirectory;
+    fn live(&self, memory: &NodeMemory) -> LiveFacts;
 
     /// Finds out again which tree the live directory has.
     fn scan(&mut self, memory: &NodeMemory) -> Result<(), Self::Error>;

@@ -155,8 +155,9 @@ impl<H: NodeHost> NodeRun<'_, H> {
     /// Has the daemons load the tree. A new tree ends at the first one that fails, and the failing ones go first, so
     /// that a dead daemon leaves the others on the files that they have. A snapshot goes to all, whatever happens.
     fn load_all(&mut self, loading: &mut Loading<'_>) -> Result<(), LoadError<H::Error>> {
+        let daemons = 0..self.host.daemons().len();
         let (failing, working): (Vec<usize>, _) =
-            (0..self.host.daemons().len()).partition(|daemon| self.failing.contains(daemon));
+            daemons.partition(|daemon| self.failing.contains(daemon));
         let mut result = Ok(());
         for group in [failing, working] {
             // All get their files before any loads them, because one may read those of another.
@@ -271,23 +272,25 @@ impl<H: NodeHost> NodeRun<'_, H> {
         loaded: &Result<(), LoadError<H::Error>>,
     ) -> TrialResult {
         let daemons = self.host.daemons();
-        let mut dead = loading.refused.iter().filter(|daemon| self.failing.contains(daemon));
+        let mut dead = loading.refused.clone();
+        dead.retain(|daemon| self.failing.contains(daemon));
         let outcome = match loaded {
             Ok(()) => TrialOutcome::Passed,
             Err(LoadError::NotCopied(_)) => TrialOutcome::NotCopied,
             Err(_) if self.failing.is_empty() => TrialOutcome::Failed,
-            Err(_) if dead.clone().next().is_none() => TrialOutcome::Unhealthy,
+            Err(_) if dead.is_empty() => TrialOutcome::Unhealthy,
             Err(_) => TrialOutcome::Down,
         };
         // After a failed load, the others have had no time to become healthy.
         let harmed = if loading.refused.is_empty() { &self.failing } else { &loading.refused };
-        let is_live_in_use = (daemons.iter().enumerate())
-            .any(|(index, daemon)| daemon.reads_live && !self.failing.contains(&index));
+        let is_in_use = (0..daemons.len())
+            .filter(|daemon| !dead.contains(daemon))
+            .any(|daemon| daemons[daemon].reads_live || loading.was_failing.contains(&daemon));
         TrialResult {
             outcome,
             has_harmed: harmed.iter().any(|daemon| !loading.was_failing.contains(daemon)),
-            needs_person: dead.any(|daemon| !daemons[*daemon].can_restart),
-            is_live_in_use,
+            needs_person: dead.iter().any(|daemon| !daemons[*daemon].can_restart),
+            is_in_use,
         }
     }
 }

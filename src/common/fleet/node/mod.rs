@@ -31,7 +31,7 @@ mod run;
 mod tree;
 mod trial;
 
-pub use decide::LiveDirectory;
+pub use decide::LiveFacts;
 pub use host::{
     BaselineSource, Daemon, FailingEdits, FetchedAssignment, HealthCheck, InstallError,
     Installation, LoadMethod, NodeHost, RunNotice,

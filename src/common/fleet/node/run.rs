@@ -18,7 +18,7 @@ pub enum NodeEvent<E> {
     /// The machine has booted since the last run.
     Booted,
     /// A server has sent this. A run without one can only revert to snapshots.
-    Assigned(FetchedAssignment<E>),
+    Assigned(Box<FetchedAssignment<E>>),
     /// Every run that may act needs this event, as its last one.
     Checked(HealthCheck),
 }
@@ -69,7 +69,7 @@ pub fn run<H: NodeHost>(
             NodeEvent::Booted => run.memory.record_boot(),
             NodeEvent::Assigned(fetched) => {
                 run.needs_poll = fetched.assignment.is_in_wave;
-                run.receive(fetched, mode)?;
+                run.receive(*fetched, mode)?;
             }
             NodeEvent::Checked(check) => run.record_health(check),
         }

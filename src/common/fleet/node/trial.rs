@@ -32,8 +32,8 @@ pub(super) struct TrialResult {
     pub has_harmed: bool,
     /// Whether a daemon is down that the node cannot restart.
     pub needs_person: bool,
-    /// Whether a working daemon would read the live directory at its next start.
-    pub is_live_in_use: bool,
+    /// Whether a daemon that is not down has got the files, or would read them at its next start.
+    pub is_in_use: bool,
 }
 
 /// How a trial has ended.
@@ -119,7 +119,7 @@ impl NodeMemory {
         }
         if outcome == TrialOutcome::Unhealthy {
             round.suspect = Some(tree);
-        } else if outcome == TrialOutcome::Down && !trial.was_healthy && !trial.had_suspect {
+        } else if outcome != TrialOutcome::Failed && !trial.was_healthy && !trial.had_suspect {
             round.suspect = None;
         }
         if self.is_withdrawn(tree) && !round.tried.contains(&tree) {
@@ -133,7 +133,7 @@ impl NodeMemory {
         self.phase = match round.suspect {
             Some(killer) if is_dead => self.blame_for_death(killer),
             // The files stay for the dead daemon to start with, so no other one may be able to read them.
-            None if is_dead && !result.is_live_in_use => Phase::Waiting { keeps: None },
+            None if is_dead && !result.is_in_use => Phase::Waiting { keeps: None },
             _ => Phase::Loading(round),
         };
     }
@@ -167,10 +167,10 @@ impl NodeMemory {
         }
     }
 
-    /// Forgets the rejection that an outage has caused. In a wave, it has to stop the rollout first.
+    /// Forgets the rejection that an outage has caused. That of a wave's candidate has to stop the rollout first.
     pub(super) fn excuse_outage(&mut self) {
         if let Some(Outage::Seen(tree)) = self.outage
-            && !self.assignment.is_in_wave
+            && !(self.assignment.is_in_wave && self.is_assigned(tree))
         {
             self.strikes
                 .retain(|strike| !strike.tree.is_same(tree) || strike.level == StrikeLevel::Fatal);

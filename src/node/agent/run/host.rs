@@ -5,8 +5,8 @@ use std::time::Duration;
 use ecconfigd_api::NodeFailure;
 use ecconfigd_base::time::timed;
 use ecconfigd_fleet::node::{
-    BaselineSource, Daemon, FetchedAssignment, HealthCheck, InstallError, Installation,
-    LiveDirectory, LoadMethod, NodeHost, NodeMemory, NodeTree, RunNotice,
+    BaselineSource, Daemon, FetchedAssignment, HealthCheck, InstallError, Installation, LiveFacts,
+    LoadMethod, NodeHost, NodeMemory, NodeTree, RunNotice,
 };
 use ecconfigd_fleet::probe::ProbeBaseline;
 use ecconfigd_git::protocol::Id;
@@ -32,10 +32,10 @@ impl NodeHost for Run<'_> {
         self.commands.daemons.abilities()
     }
 
-    fn live(&self, memory: &NodeMemory) -> LiveDirectory {
+    fn live(&self, memory: &NodeMemory) -> LiveFacts {
         let is_assigned = self.live.checked_out == memory.assignment().release.id();
         let found = self.state.found_edits;
-        LiveDirectory {
+        LiveFacts {
             tree: self.live.tree,
             is_checked_out: is_assigned && !self.working_copy.is_moving(),
             templates: self.templates,

@@ -78,7 +78,7 @@ struct Run<'a> {
     live: ScannedDirectory,
     /// The last scan, unless the files have been replaced since.
     scan: Option<TreeScan>,
-    /// See [`node::LiveDirectory`].
+    /// See [`node::LiveFacts`].
     templates: Option<Id>,
     overrides_candidate: bool,
     installed: Option<InstalledTree>,
@@ -147,7 +147,7 @@ pub fn execute(
     // With a server, the scan follows the fetch, which can repair a damaged repository.
     if let Some(ServerContact { remote, response, is_trusted }) = server {
         run.remote = Some(remote);
-        events.push(NodeEvent::Assigned(run.fetch(&memory, response, is_trusted)?));
+        events.push(NodeEvent::Assigned(Box::new(run.fetch(&memory, response, is_trusted)?)));
     } else {
         run.rescan(&memory)?;
     }

@@ -72,7 +72,8 @@ impl Node {
             assignment,
             files,
         };
-        let events = [NodeEvent::Assigned(host.fetch()), NodeEvent::Checked(host.check_health())];
+        let events =
+            [NodeEvent::Assigned(Box::new(host.fetch())), NodeEvent::Checked(host.check_health())];
         let Ok(end) = run(&mut self.memory, &mut host, RunMode::default(), events) else {
             unreachable!()
         };

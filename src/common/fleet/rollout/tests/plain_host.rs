@@ -5,8 +5,7 @@ use ecconfigd_git::protocol::Id;
 
 use crate::node::{
     AssignedFiles, BaselineSource, Daemon, FailingEdits, FetchedAssignment, HealthCheck,
-    InstallError, Installation, LiveDirectory, LoadMethod, NodeHost, NodeMemory, NodeTree,
-    RunNotice,
+    InstallError, Installation, LiveFacts, LoadMethod, NodeHost, NodeMemory, NodeTree, RunNotice,
 };
 use crate::probe::ProbeBaseline;
 
@@ -22,7 +21,8 @@ type Result<T, E = FailingEdits> = std::result::Result<T, E>;
 
 impl PlainHost {
     pub fn fetch(&self) -> FetchedAssignment<FailingEdits> {
-        let (assignment, files) = (self.assignment.clone(), self.files);
+        let assignment = self.assignment.clone();
+        let files = self.files;
         FetchedAssignment {
             subcluster: "west".into(),
             assignment,
@@ -44,8 +44,8 @@ impl NodeHost for PlainHost {
         &[Daemon { reads_live: true, can_restart: false }]
     }
 
-    fn live(&self, _: &NodeMemory) -> LiveDirectory {
-        LiveDirectory {
+    fn live(&self, _: &NodeMemory) -> LiveFacts {
+        LiveFacts {
             tree: self.live,
             is_checked_out: true,
             templates: None,

@@ -213,6 +213,7 @@ impl Event {
                 } else if host.is_neighbor_down() {
                     host.start_neighbor(scenario);
                     host.is_start_unseen = true;
+                    world.observer.note_intervention();
                 }
             }
             Self::PersonStopsMailServer => {
@@ -230,13 +231,17 @@ impl Event {
                 host.lost = Some(release);
                 world.observer.note_lost_snapshot(release);
             }
-            Self::PersonEdits(edit) => host.write(Files { edit: Some(edit), ..host.live }),
+            Self::PersonEdits(edit) => {
+                world.observer.note_overwrite(host, &world.memory);
+                host.write(Files { edit: Some(edit), ..host.live });
+            }
             Self::PersonDiscardsEdit => {
                 host.write(Files::of(host.live.release));
                 world.memory.record_write();
                 world.observer.note_write();
             }
             Self::PersonCommitsOnNode(release) => {
+                world.observer.note_overwrite(host, &world.memory);
                 host.write(Files::of(release));
                 world.observer.note_write();
             }
@@ -244,13 +249,17 @@ impl Event {
                 let withdrawn =
                     orders.withdrawn.iter().filter(|release| *release < orders.stable).collect();
                 world.assign(scenario, Orders { withdrawn, retries: orders.retries + 1, ..orders });
+                world.observer.note_lasting_stop(scenario, &world.host, &world.memory);
             }
             Self::PersonRetriesOnNode => {
                 let mode = RunMode { retries: true, is_manual: true, ..RunMode::default() };
                 let conditions = Conditions { mode, ..Conditions::default() };
-                world.record(scenario, conditions, |machine| NodeEvent::Assigned(machine.fetch()));
+                world.record(scenario, conditions, |machine| {
+                    NodeEvent::Assigned(Box::new(machine.fetch()))
+                });
                 world.observer.note_retry();
                 world.observer.note_intervention();
+                world.observer.note_lasting_stop(scenario, &world.host, &world.memory);
             }
             Self::NodeActs(..) | Self::NodeActsLater(_) | Self::NodeActsAndHostReboots(..) => {
                 unreachable!()

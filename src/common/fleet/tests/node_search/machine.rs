@@ -3,8 +3,7 @@
 use ecconfigd_api::{Assignment, NodeFailure, ProbeRules};
 use ecconfigd_fleet::node::{
     AssignedFiles, BaselineSource, Daemon, FailingEdits, FetchedAssignment, HealthCheck,
-    InstallError, Installation, LiveDirectory, LoadMethod, NodeHost, NodeMemory, NodeTree,
-    RunNotice,
+    InstallError, Installation, LiveFacts, LoadMethod, NodeHost, NodeMemory, NodeTree, RunNotice,
 };
 use ecconfigd_fleet::probe::{ProbeBaseline, ProbeRound};
 use ecconfigd_git::protocol::Id;
@@ -55,6 +54,7 @@ fn failure() -> Box<NodeFailure> {
 
 impl<'a> Machine<'a> {
     pub fn new(scenario: &'a Scenario, world: &'a mut World, conditions: Conditions) -> Self {
+        let seen = world.observer.begin_run(scenario, &world.host, &world.memory);
         Self {
             scenario,
             scanned: world.host.live,
@@ -70,7 +70,7 @@ impl<'a> Machine<'a> {
             is_copy_failing: false,
             removed_edit: None,
             is_killed: false,
-            seen: RunObservations::default(),
+            seen,
             record: RunRecord::default(),
             verdict: Ok(()),
         }
@@ -146,7 +146,7 @@ impl NodeHost for Machine<'_> {
         &self.daemons
     }
 
-    fn live(&self, memory: &NodeMemory) -> LiveDirectory {
+    fn live(&self, memory: &NodeMemory) -> LiveFacts {
         let mut live = self.scanned.tree();
         // The same files may have another number by now.
         let mut known = memory.assigned_tree().into_iter().chain([memory.current()]);
@@ -154,7 +154,7 @@ impl NodeHost for Machine<'_> {
             live = NodeTree { edits: live.edits, ..known };
         }
         let is_new_edit = live.edits != memory.current().edits;
-        LiveDirectory {
+        LiveFacts {
             tree: live,
             is_checked_out: self.scanned.release == self.world.orders.assigned,
             templates: (self.scenario.effects[0] == Effect::Templates)
@@ -186,7 +186,8 @@ impl NodeHost for Machine<'_> {
     ) -> Result<Installation, InstallError<Refusal>> {
         let tree = intent.current();
         let files = Files::from_tree(tree);
-        let (scenario, obstacle) = (self.scenario, self.conditions.obstacle);
+        let scenario = self.scenario;
+        let obstacle = self.conditions.obstacle;
         let World { host, orders, observer, .. } = *self.world;
         let is_snapshot = intent.copy_of(tree).is_some();
         if is_snapshot && host.lost == Some(files.release) && files != host.live {

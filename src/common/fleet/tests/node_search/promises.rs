@@ -42,7 +42,8 @@ pub struct Observer {
     stops_wave: Option<u8>,
     /// Whether an outage has caused a rejection since the last confirmation.
     has_had_outage: bool,
-    /// The releases that the probe may not revert, because the node returns to them from a withdrawn one.
+    /// The releases that the probe may not revert, because the node returns to them from a withdrawn one, or a person
+    /// has loaded them.
     unprobed: Releases,
     /// The withdrawn files that have failed since the mail server was last healthy, as bits by [`Files::number`].
     tried: u64,
@@ -52,6 +53,8 @@ pub struct Observer {
     has_died_of_load: bool,
     /// Whether the last trial was interrupted.
     is_interrupted: bool,
+    /// [`RunObservations::rejected`] of an interrupted run, whose round the next one continues.
+    unfinished: Option<(u8, bool)>,
     /// Whether it could not write the files of a daemon, which keeps its others until the next round.
     pub has_copy_failed: bool,
 }
@@ -115,6 +118,14 @@ impl Observer {
     /// A person has stopped or started the mail server, or has told the node to replace its snapshot.
     pub fn note_intervention(&mut self) {
         self.has_died_of_load = false;
+        self.tried = 0;
+    }
+
+    /// A person overwrites the live directory, which is the only copy of files that have passed on a full disk.
+    pub fn note_overwrite(&mut self, host: &Host, memory: &NodeMemory) {
+        if memory.snapshots().next().is_none() {
+            self.note_lost_snapshot(host.live.release);
+        }
     }
 
     /// A person has stopped a daemon that the node cannot restart.
@@ -123,6 +134,13 @@ impl Observer {
         if memory.is_watching() || !memory.is_settled() {
             self.suspects.add(host.loaded.release);
             self.suspects.add(Files::from_tree(memory.current()).release);
+        }
+    }
+
+    /// A retry does not start a daemon, so the node may still take it for one that the release has killed.
+    pub fn note_lasting_stop(&mut self, scenario: &Scenario, host: &Host, memory: &NodeMemory) {
+        if host.is_neighbor_down() || (host.needs_person(scenario) && !self.has_died_of_load) {
+            self.note_stop(host, memory);
         }
     }
 
@@ -147,6 +165,7 @@ impl Observer {
         if files.edit.is_none() {
             self.failed_alone.add(files.release);
         }
+        self.has_had_outage |= std::mem::take(&mut seen.has_snapshot_failed);
         if let Some((earlier, true)) = seen.rejected.replace((files.release, host.has_outage)) {
             self.unlucky.add(earlier);
         }
@@ -164,6 +183,19 @@ impl Observer {
         }
     }
 
+    pub fn begin_run(
+        &mut self,
+        scenario: &Scenario,
+        host: &Host,
+        memory: &NodeMemory,
+    ) -> RunObservations {
+        // The node cannot know whether a dead daemon has got the files of an interrupted trial.
+        if self.is_interrupted && (host.needs_person(scenario) || host.is_neighbor_down()) {
+            self.suspects.add(Files::from_tree(memory.current()).release);
+        }
+        RunObservations { rejected: self.unfinished, ..RunObservations::default() }
+    }
+
     /// A node excuses one outage between two confirmations, if that lasts while it loads its snapshots.
     pub fn note_end_of_run(
         &mut self,
@@ -174,6 +206,7 @@ impl Observer {
     ) {
         let Some((release, was_in_outage)) = seen.rejected else { return };
         self.has_had_outage |= seen.has_snapshot_failed;
+        self.unfinished = seen.rejected.filter(|_| self.is_interrupted);
         if seen.has_snapshot_failed && host.has_outage && !self.is_interrupted {
             self.stops_wave = orders.is_in_wave(scenario).then_some(release);
         } else if was_in_outage {
@@ -183,8 +216,7 @@ impl Observer {
 
     pub fn note_mail_server_down(&mut self, scenario: &Scenario, host: &Host, memory: &NodeMemory) {
         // The node blames the tree that it has installed, even if somebody has edited that during the load.
-        let loaded = [host.loaded, Files::of(host.loaded.release)];
-        if !loaded.iter().any(|files| memory.is_rejected(files.tree())) {
+        if !with_any_edit(host.loaded.release).any(|files| memory.is_rejected(files.tree())) {
             return;
         }
         if self.has_died_of_load {
@@ -211,12 +243,12 @@ impl Observer {
             && report.healthy_for > 0
             && !host.is_touched
         {
-            self.last_confirmed = Some(orders.stable);
+            let previous = self.last_confirmed.replace(orders.stable);
             self.has_had_outage &= self.stops_wave.is_some();
             self.is_at_rest = host.loaded == Files::of(orders.assigned);
-            if let Some(release) = working_release(scenario, host) {
-                self.worked = Releases::from_iter([release]);
-            }
+            // A confirmation discards all other snapshots but the one confirmed before it.
+            let kept = previous.filter(|release| self.worked.has(*release));
+            self.worked = Releases::from_iter(working_release(scenario, host).or(kept));
         }
     }
 
@@ -228,6 +260,10 @@ impl Observer {
             [host.loaded, host.live].iter().any(|files| orders.withdrawn.has(files.release));
         if is_leaving && files.release == orders.stable {
             self.unprobed.add(files.release);
+        }
+        // The probe compares with what the mail server does before the trial.
+        if host.is_loaded_by_hand {
+            self.unprobed.add(host.loaded.release);
         }
         let is_repeat = self.has_tried(files) && orders.withdrawn.has(files.release);
         require(!is_repeat, "a withdrawn snapshot gets one round")
@@ -250,9 +286,6 @@ impl Observer {
         self.is_interrupted = has_passed.is_none();
         if before.is_up && host.needs_person(scenario) {
             self.has_died_of_load = true;
-        }
-        if has_passed.is_none() && (host.needs_person(scenario) || host.is_neighbor_down()) {
-            self.suspects.add(files.release);
         }
         // The second trial decides, whatever ends it.
         if self.interrupted.has(files.release) && has_passed.is_none() {
@@ -341,6 +374,10 @@ impl Observer {
     }
 }
 
+fn with_any_edit(release: u8) -> impl Iterator<Item = Files> {
+    [None].into_iter().chain(EDITS.map(Some)).map(move |edit| Files { release, edit })
+}
+
 /// The loaded release, if the node has loaded it and it really works.
 fn working_release(scenario: &Scenario, host: &Host) -> Option<u8> {
     let works = host.effect(scenario, host.loaded) == Effect::Good && !host.is_loaded_by_hand;
@@ -403,9 +440,9 @@ pub fn check_ending(scenario: &Scenario, worlds: &[World], obstacle: Option<Obst
 
     let is_well = host.is_up && is_still;
     let has_had_its_round = |release: u8| {
-        let mut trees =
-            [None].into_iter().chain(EDITS.map(Some)).map(|edit| Files { release, edit });
-        trees.any(|files| observer.has_tried(files)) && orders.withdrawn.has(release) && !host.is_up
+        with_any_edit(release).any(|files| observer.has_tried(files))
+            && orders.withdrawn.has(release)
+            && !host.is_up
     };
     let is_available = |release: &u8| {
         ![host.broken, host.lost].contains(&Some(*release)) && !has_had_its_round(*release)
@@ -448,7 +485,7 @@ pub fn check_ending(scenario: &Scenario, worlds: &[World], obstacle: Option<Obst
     }
 
     let is_good = host.effect(scenario, Files::of(orders.assigned)) == Effect::Good
-        && !observer.unlucky.has(orders.assigned)
+        && !is_blamed(orders.assigned)
         && observer.stops_wave != Some(orders.assigned)
         && !observer.needs_retry()
         && observer.suspects.iter().all(|release| Some(release) <= observer.last_confirmed);

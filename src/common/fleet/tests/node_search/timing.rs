@@ -32,7 +32,8 @@ impl Node {
             effects,
         };
         let world = World::new(&scenario);
-        let (assignment, files) = (world.orders.assignment(&scenario), world.orders.files());
+        let assignment = world.orders.assignment(&scenario);
+        let files = world.orders.files();
         Self { scenario, world, assignment, files, now: 0 }
     }
 
@@ -69,7 +70,7 @@ impl Node {
         prepare(&mut machine);
         let mut events = Vec::from_iter(conditions.has_booted.then_some(NodeEvent::Booted));
         if conditions.obstacle != Some(NoServer) {
-            events.push(NodeEvent::Assigned(machine.fetch()));
+            events.push(NodeEvent::Assigned(Box::new(machine.fetch())));
         }
         events.push(NodeEvent::Checked(machine.check_health()));
         let end = run(&mut memory, &mut machine, conditions.mode, events).unwrap();

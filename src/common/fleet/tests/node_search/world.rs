@@ -135,7 +135,7 @@ impl World {
         self.observer.note_orders(self.orders, orders);
         self.orders = orders;
         self.record(scenario, Conditions::default(), |machine| {
-            NodeEvent::Assigned(machine.fetch())
+            NodeEvent::Assigned(Box::new(machine.fetch()))
         });
     }
 
@@ -176,7 +176,7 @@ impl World {
         let mut machine = Machine::new(scenario, self, conditions);
         let mut events = Vec::from_iter(conditions.has_booted.then_some(NodeEvent::Booted));
         if conditions.obstacle != Some(Obstacle::NoServer) {
-            events.push(NodeEvent::Assigned(machine.fetch()));
+            events.push(NodeEvent::Assigned(Box::new(machine.fetch())));
         }
         events.push(NodeEvent::Checked(machine.check_health()));
         let end = run(&mut memory, &mut machine, conditions.mode, events);
