@@ -14,9 +14,9 @@ use ecconfigd_worktree::{
 use git2::Oid;
 
 use crate::assignment::{checked_out, commits_of, heads_at};
+use crate::error::rejection::{IncomingRevisions, UpdateRejection};
 use crate::heads::fetch_commit;
 use crate::mail_server::check::TreeCheck;
-use crate::rejection::{IncomingRevisions, UpdateRejection};
 use crate::update::{Update, UpdateResult};
 use crate::{AgentEvent, Context, Error};
 

@@ -35,7 +35,6 @@ mod probe;
 mod pull;
 mod reconcile;
 mod redaction;
-mod rejection;
 mod report;
 mod run;
 pub mod secrets;
@@ -47,6 +46,7 @@ pub use assignment::{checked_out, commits_of};
 pub use context::{AgentHost, Context, Login};
 pub use drift::{compare_running, expire_scan, record_write};
 pub use error::Error;
+pub use error::rejection::UpdateRejection;
 pub use event::AgentEvent;
 pub use heads::{fetch_commit, fetch_newest, fetch_upstream, head_release, request_heads};
 pub use mail_server::check::{TREE_VARIABLE, TreeCheck};
@@ -60,7 +60,6 @@ pub use node::settings::settings_at;
 pub use preview::preview_pull;
 pub use pull::{PullEnd, pull, pull_through_rollout};
 pub use redaction::load_redactor;
-pub use rejection::UpdateRejection;
 pub use report::{
     configured_name, is_node_working_copy, is_watch_running, known_name, report_end_of_conflict,
     report_status, send_report,

@@ -42,7 +42,8 @@ impl Run<'_> {
         previous: NodeTree,
     ) -> Result<Installation, InstallError<Error>> {
         let tree = intent.current();
-        let (from, to) = (previous.release.id(), tree.release.id());
+        let from = previous.release.id();
+        let to = tree.release.id();
         let state_before = (self.state.restart.clone(), self.state.hook_paths.clone());
         let needs_restart = restart::record(
             self.update.context,
@@ -206,7 +207,8 @@ impl Run<'_> {
     /// Whether somebody has edited the live directory since it was loaded in a wave, so that a return to the stable
     /// release would conflict, or has nothing left to do in a changed file.
     pub(super) fn do_edits_override_candidate(&self, memory: &NodeMemory) -> Result<bool, Error> {
-        let (live, assignment) = (self.live.tree, memory.assignment());
+        let live = self.live.tree;
+        let assignment = memory.assignment();
         let is_edited = |loaded: NodeTree| live.files == loaded.files && live.edits != loaded.edits;
         if !assignment.is_in_wave || !live.is_modified() || !memory.loaded().is_some_and(is_edited)
         {

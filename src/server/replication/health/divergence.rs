@@ -32,7 +32,8 @@ impl HistorySample {
         {
             return Some(hash == own_hash);
         }
-        let (other, own) = (self.last?, own.applied?);
+        let other = self.last?;
+        let own = own.applied?;
         (contradicts(other, own) || contradicts(own, other)).then_some(false)
     }
 }

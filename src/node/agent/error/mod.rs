@@ -1,5 +1,7 @@
 //! Why the agent could not update the node.
 
+pub(crate) mod rejection;
+
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -11,7 +13,7 @@ use ecconfigd_fleet::node::FailingEdits;
 use ecconfigd_momentum::Address;
 use ecconfigd_worktree::{self as worktree, TreeRejection};
 
-use super::rejection::UpdateRejection;
+use self::rejection::UpdateRejection;
 use crate::mail_server::reload::ReloadError;
 
 /// A failure of the agent. Its `Display` is the message without the hints.

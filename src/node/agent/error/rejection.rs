@@ -5,7 +5,7 @@ use ecconfigd_base::message::{Message, ToMessage};
 use ecconfigd_worktree::{GLOBAL, WorkingCopy, first_parents, revisions};
 use git2::{Oid, Repository};
 
-use super::assignment::commits_of;
+use crate::assignment::commits_of;
 
 /// Maximum number of revisions per subcluster that a hint offers to undo. A node that is further behind has been
 /// offline or held, and the other nodes have probably been running most of those revisions.
