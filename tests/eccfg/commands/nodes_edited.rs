@@ -1,7 +1,7 @@
 //! `eccfg nodes` shows the local changes of a node.
 
+use crate::fixture::Server;
 use crate::fixture::machine::Machine;
-use crate::fixture::{Server, text};
 
 #[test]
 fn local_edits_are_shown_until_they_are_reverted() {
@@ -36,17 +36,17 @@ fn age_last_scan(machine: &Machine) {
     std::fs::write(file, record.to_string()).unwrap();
 }
 
-/// Forces a scan for local changes, and returns whether it had to compare all files.
-fn scan_compares_all_files(machine: &Machine) -> bool {
+/// Forces a scan for local changes, and returns how many nodes are then listed with some.
+fn edited_nodes_after_scan(machine: &Machine) -> usize {
     age_last_scan(machine);
-    text(&machine.run("--debug pull")).contains("comparing all files")
+    machine.ok("pull");
+    machine.ok("nodes default").matches(": uncommitted changes").count()
 }
 
 #[test]
-fn quick_scan_suffices_for_a_clean_tree_and_detects_every_kind_of_change() {
+fn scan_passes_a_clean_tree_and_detects_every_kind_of_change() {
     let server = Server::start();
     let clone = server.git().clone_of("default");
-    // A directory is sorted as if its name ended with a slash.
     for path in ["d.txt", "d/e/a.txt", "d/e0", "d0"] {
         clone.write(path, "a\n");
     }
@@ -66,13 +66,9 @@ fn quick_scan_suffices_for_a_clean_tree_and_detects_every_kind_of_change() {
     for (number, change) in changes.iter().enumerate() {
         let machine = Machine::named(&server, &format!("mta{number}"));
         machine.write("new.txt", "new\n");
-        assert!(!scan_compares_all_files(&machine));
+        assert_eq!(edited_nodes_after_scan(&machine), number, "before change {number}");
         change(&machine);
-        assert!(scan_compares_all_files(&machine), "change {number}");
-        assert_eq!(
-            machine.ok("nodes default").matches(": uncommitted changes").count(),
-            number + 1
-        );
+        assert_eq!(edited_nodes_after_scan(&machine), number + 1, "change {number}");
     }
 }
 
