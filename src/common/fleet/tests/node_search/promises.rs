@@ -148,8 +148,8 @@ impl Observer {
         self.has_died_of_load = !scenario.can_restart && memory.is_watching();
     }
 
-    /// The node has reported that `files` have failed. For good ones, it needs a reason: it cannot tell them from edits
-    /// that were loaded with them, and rejects a candidate that somebody has edited.
+    /// Records the rejection of `files`. A good release may be rejected if it was loaded with manual edits, or if it
+    /// was edited during its wave.
     pub fn note_rejection(
         &mut self,
         scenario: &Scenario,
